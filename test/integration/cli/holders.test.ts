@@ -1,7 +1,8 @@
 /** Tests `rollcall holders` on the nodes that the SDK's recipes create. */
+import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import type { Client } from '../../../src/client/index.js';
+import type { Client, OwnedKey } from '../../../src/client/index.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
@@ -22,17 +23,17 @@ async function enqueue(path: string, join: (client: Client, i: number) => Promis
   }
 }
 
+/** The first participant owns the only key, whose name is like that of a lock's waiter. */
 async function createGroup(path: string): Promise<void> {
-  for (const parent of ['/groups', '/groups/web', path, `${path}/keys`, `${path}/shares`])
-    await admin.create(parent);
-  await admin.create(`${path}/shares/hash`);
-  for (const [i, client] of clients.slice(0, 2).entries()) {
-    const session = await client.session();
-    const name = `participant-seq-000000000${i}`;
-    await session.create(`${path}/${name}`, `shards-${i}`);
-    await session.create(`${path}/shares/hash/${name}`);
-    if (i === 0) await session.create(`${path}/keys/lock-seq-0000000001`, name);
-  }
+  const first = await clients[0]!.group(path).join({ value: 'shards-0' });
+  await new Promise<void>((onOwned) => {
+    const own = ({ signal }: OwnedKey) => {
+      onOwned();
+      return once(signal, 'abort');
+    };
+    first.share(['lock-seq-0000000001'], own).catch(() => {});
+  });
+  await clients[1]!.group(path).join({ value: 'shards-1' });
 }
 
 beforeAll(async () => {

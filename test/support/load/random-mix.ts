@@ -41,6 +41,15 @@ async function readyAndClose(it: {
   await it.ready({ timeoutMs: CALL_TIMEOUT_MS }).finally(() => it.close());
 }
 
+/** Leaves as soon as it owns its one key. Each group has a tenth of the participants. */
+async function joinAndShare(client: Client, n: number): Promise<void> {
+  await using group = client.group(`/groups/${n % 10}`);
+  await using participation = await group.join();
+  await new Promise<void>((resolve, reject) => {
+    participation.share([n], () => resolve()).catch(reject);
+  });
+}
+
 /** `n` differs for every call of a run. */
 export const SDK_OPERATIONS: Readonly<
   Record<string, (client: Client, n: number) => Promise<unknown>>
@@ -79,6 +88,8 @@ export const SDK_OPERATIONS: Readonly<
   semaphore: (client) => client.semaphore('/locks/three', { limit: 3 }).run(doNothing),
   election: (client) => client.election('/elections/one').run(doNothing),
   leader: (client) => client.election('/elections/one').leader(),
+  'observe a group': (client) => readyAndClose(client.group('/groups/0')),
+  'join a group and share keys': joinAndShare,
   ids: async (client, n) => (await ids(client, `ids-${n % 100}`)).close(),
 };
 
