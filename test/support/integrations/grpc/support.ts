@@ -15,7 +15,7 @@ export type GrpcJs = typeof current;
  */
 export const GRPC_JS_VERSIONS: readonly (readonly [string, GrpcJs])[] = [
   ['the current grpc-js', current],
-  ['the oldest supported grpc-js', older satisfies GrpcLibrary as unknown as GrpcJs],
+  ['grpc-js 1.13', older satisfies GrpcLibrary as unknown as GrpcJs],
 ];
 
 const identity = (bytes: Buffer): Buffer => bytes;
