@@ -95,29 +95,34 @@ test(
   },
 );
 
-test('a graceful handover never has two owners', OPTIONS, async () => {
-  const fleet = new WorkerProcesses(await ProcessCluster.start(), 0);
-  const workers = Array.from({ length: WORKER_COUNT }, () => fleet.start(0));
-  await waitUntilSettled(fleet, 'the start');
-  const gapsMs = { join: [] as number[], shutdown: [] as number[] };
-  const measure = async (event: keyof typeof gapsMs, change: () => unknown): Promise<void> => {
-    await sleep(500);
-    const sinceMs = Number(process.hrtime.bigint()) / 1e6;
-    await change();
-    await waitUntilSettled(fleet, event);
-    gapsMs[event].push(...fleet.log.listGapsMs(sinceMs));
-  };
-  for (let i = 0; i < scaled(2, WORKER_COUNT); i++) {
-    await measure('join', () => workers.push(fleet.start(0)));
-    await measure('shutdown', () => fleet.stop(workers.shift()!, 'gracefully'));
-  }
-  expect(fleet.log.overlaps).toEqual([]);
-  for (const [event, values] of Object.entries(gapsMs)) {
-    const sorted = values.toSorted((a, b) => a - b);
-    const figures = [median(sorted), sorted[Math.floor(0.99 * sorted.length)]!, sorted.at(-1)!];
-    recordMeasurement(
-      `ms without an owner after a ${event} (median, 99%, worst of ${sorted.length} keys)`,
-      figures.map((ms) => ms.toFixed(1)).join(', '),
-    );
-  }
-});
+// Every worker receives every change, so on one machine the gap also measures their number.
+test.each([3, WORKER_COUNT])(
+  'a graceful handover among %i workers never has two owners',
+  OPTIONS,
+  async (count) => {
+    const fleet = new WorkerProcesses(await ProcessCluster.start(), 0);
+    const workers = Array.from({ length: count }, () => fleet.start(0));
+    await waitUntilSettled(fleet, 'the start');
+    const gapsMs = { join: [] as number[], shutdown: [] as number[] };
+    const measure = async (event: keyof typeof gapsMs, change: () => unknown): Promise<void> => {
+      await sleep(500);
+      const sinceMs = Number(process.hrtime.bigint()) / 1e6;
+      await change();
+      await waitUntilSettled(fleet, event);
+      gapsMs[event].push(...fleet.log.listGapsMs(sinceMs));
+    };
+    for (let i = 0; i < scaled(2, WORKER_COUNT); i++) {
+      await measure('join', () => workers.push(fleet.start(0)));
+      await measure('shutdown', () => fleet.stop(workers.shift()!, 'gracefully'));
+    }
+    expect(fleet.log.overlaps).toEqual([]);
+    for (const [event, values] of Object.entries(gapsMs)) {
+      const sorted = values.toSorted((a, b) => a - b);
+      const figures = [median(sorted), sorted[Math.floor(0.99 * sorted.length)]!, sorted.at(-1)!];
+      recordMeasurement(
+        `${count} workers, ms without an owner after a ${event} (median, 99%, worst of ${sorted.length} keys)`,
+        figures.map((ms) => ms.toFixed(1)).join(', '),
+      );
+    }
+  },
+);
