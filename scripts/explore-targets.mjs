@@ -69,6 +69,7 @@ export function listTargets(propertyFiles) {
     testFiles('crash-points', ['test/robustness/crash-points/']),
     testFiles('properties', ['--tier', 'integration', ...propertyFiles]),
     testFiles('coherence', ['test/robustness/coherence/']),
+    testFiles('mixes', ['test/robustness/load/random-mixes.test.ts']),
     testFiles('faults', ['test/robustness/soak/']),
   ];
 }
