@@ -9,8 +9,10 @@
  * process. The listener therefore stays once it has shared a signal with another handler: Node.js
  * drops a pending signal when its last listener is removed, and PID 1 ignores one without a listener.
  */
+
 import { constants } from 'node:os';
 import { IS_DENO } from '../../common/lib/runtime.js';
+import { isRollcallError } from '../../common/model/errors.js';
 
 /** A component that shuts down on a signal. */
 export interface SignalSubscriber {
@@ -137,6 +139,7 @@ class SignalDispatcher {
     const isOnlyHandler = this.#isOnlyHandler;
     this.#activeShutdowns++;
     await Promise.allSettled(subscribers.map((subscriber) => subscriber.shutDown()));
+    if (isFromOs && isOnlyHandler) process.once('uncaughtExceptionMonitor', this.#onUncaughtError);
     if (isOnlyHandler)
       await Promise.allSettled(subscribers.map((subscriber) => subscriber.releaseResources()));
     this.#activeShutdowns--;
@@ -147,6 +150,15 @@ class SignalDispatcher {
     if (!this.#isNeeded) process.channel?.unref?.();
     setTimeout(() => this.#terminate(), LINGER_MS_MAX).unref();
   }
+
+  /**
+   * Ends the process by the signal if the error that is about to crash it only reports the closing
+   * of a client. A supervisor then sees a stop, and not a failure.
+   */
+  readonly #onUncaughtError = (error: Error | undefined): void => {
+    const isShutdown = [error, error?.cause].some((it) => isRollcallError(it, 'CLOSED'));
+    if (isShutdown && process.listenerCount('uncaughtException') === 0) this.#exitWithSignal();
+  };
 
   /** Terminates the process, unless a signal handler has appeared in the meantime. */
   #terminate(): void {

@@ -58,8 +58,19 @@ test('a waiting process leaves the queue', async () => {
   const program = launch('run', '/waits');
   await waitForWaiterCount(client, '/waits', 2);
   program.child.kill('SIGTERM');
-  await program.exited;
+  expect(await program.exited).toEqual([null, 'SIGTERM']);
   expect(await listWaiters(client, '/waits')).toHaveLength(1);
+});
+
+test.each([
+  ['aborts', [null, 'SIGTERM']],
+  ['elects', [null, 'SIGTERM']],
+  ['fails', [1, null]],
+])('only an error other than the shutdown makes the stop a crash (%s)', async (mode, status) => {
+  const program = await start(mode);
+  program.child.kill('SIGTERM');
+  expect(await program.exited).toEqual(status);
+  expect(await listWaiters(client, `/${mode}`)).toEqual([]);
 });
 
 test('a process that no longer holds a lock is ended by the signal at once', async () => {

@@ -41,6 +41,12 @@ if (mode === 'acquire') {
   await lock.run(async () => undefined);
   print('ready');
   setTimeout(() => process.exit(7), 1_500);
+} else if (mode === 'aborts') {
+  await lock.run(({ signal }) => print('ready') && sleep(600_000, undefined, { signal }));
+} else if (mode === 'elects') {
+  await client.election(path).run(work);
+} else if (mode === 'fails') {
+  await lock.run((held) => work(held).then(() => Promise.reject(new Error('the step has failed'))));
 } else if (mode === 'retries') {
   for (;;) await lock.run(work).catch(() => undefined);
 } else await lock.run(work);
