@@ -84,10 +84,15 @@ function listCommands(root) {
     });
 }
 
-/** Reads the reference, which `npm test` compares with the metrics that members export. */
+/** Reads the references of the metrics of members, agents and callers. */
 function listMetrics(root) {
-  const rows = read(root, 'docs/reference/metrics.md').matchAll(/^\| `(rollcall_\w+)` \| (\w+)/gm);
-  return [...rows].map(([, name, type]) => [name, `a ${type}`]);
+  const text = ['metrics', 'agent', 'balancing'].map((page) =>
+    read(root, `docs/reference/${page}.md`),
+  );
+  const rows = text
+    .join('')
+    .matchAll(/^\| `(rollcall_\w+[a-z])(?:\{.*?\})?` \| (counter|gauge|histogram)?/gm);
+  return [...rows].map(([, name, type = 'metric']) => [name, `a ${type}`]);
 }
 
 async function listRoutes(root) {

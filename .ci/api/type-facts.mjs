@@ -4,9 +4,6 @@
  */
 import { requireTool } from './tools.mjs';
 
-/** Matches the types that programs construct, for which a new required member is a break. */
-const INPUT_TYPE = /(Options|Input|Like)$/;
-
 const ts = requireTool('typescript');
 
 /**
@@ -16,6 +13,7 @@ const ts = requireTool('typescript');
 export function* listTypeFacts(report) {
   const code = report.slice(report.indexOf('```ts') + '```ts'.length, report.lastIndexOf('```'));
   const file = ts.createSourceFile('report.d.ts', code, ts.ScriptTarget.Latest, true);
+  const inputs = listInputTypes(file);
   for (const statement of file.statements) {
     if (ts.isImportDeclaration(statement)) continue;
     if (ts.isExportDeclaration(statement)) {
@@ -25,7 +23,7 @@ export function* listTypeFacts(report) {
     }
     for (const declaration of statement.declarationList?.declarations ?? [statement]) {
       const path = [getName(declaration)];
-      const isInput = INPUT_TYPE.test(path[0]);
+      const isInput = inputs.has(path[0]);
       if (/^export /.test(toText(statement))) yield toFact(path, 'is exported');
       for (const clause of declaration.heritageClauses ?? [])
         for (const base of clause.types) yield toFact(path, `extends ${toText(base)}`);
@@ -34,6 +32,32 @@ export function* listTypeFacts(report) {
       else yield* listFactsOfType(path, declaration.type, isInput);
     }
   }
+}
+
+/** Returns the names of the types that programs construct: functions take them, and return none. */
+function listInputTypes(file) {
+  const [taken, returned] = [new Set(), new Set()];
+  const visit = (node, names) => {
+    if (ts.isTypeReferenceNode(node)) names?.add(toText(node.typeName));
+    ts.forEachChild(node, (child) => {
+      // A program receives the arguments of its own callbacks.
+      const isCallback = ts.isFunctionTypeNode(node);
+      if (ts.isParameter(child)) visit(child, isCallback ? returned : taken);
+      else visit(child, node.parameters && !isCallback ? returned : names);
+    });
+  };
+  visit(file, undefined);
+  const options = file.statements.map(getName).filter((name) => name.endsWith('Options'));
+  return new Set([...options, ...[...taken].filter((name) => !returned.has(name))]);
+}
+
+/** Programs must handle a result that can be absent, so only an input may gain that alternative. */
+function* listFactsOfValue(path, type, isInput) {
+  if (type === undefined) return;
+  const parts = ts.isUnionTypeNode(type) ? type.types.map(toText) : [];
+  if (!isInput && !parts.includes('undefined') && !parts.includes('null'))
+    yield toFact(path, 'is defined');
+  yield* listFactsOfType(path, type, isInput);
 }
 
 function* listFactsOfType(path, type, isInput) {
@@ -49,7 +73,7 @@ function* listFactsOfType(path, type, isInput) {
     yield* listFactsOfType(path, type.type, isInput);
   else if (ts.isTypeReferenceNode(type) && type.typeArguments)
     for (const [i, argument] of type.typeArguments.entries())
-      yield* listFactsOfType(
+      yield* listFactsOfValue(
         [...path, ...(path.length < 2 ? [''] : []), `${toText(type.typeName)}<${i}>`],
         argument,
         isInput,
@@ -64,7 +88,7 @@ function* listFactsOfSignature(path, { parameters, type }) {
     yield toFact(path, `takes ${count} arguments`);
   for (const [i, parameter] of parameters.entries())
     yield* listFactsOfType([...inner, `argument ${i + 1}`], parameter.type, true);
-  yield* listFactsOfType([...inner, 'result'], type, false);
+  yield* listFactsOfValue([...inner, 'result'], type, false);
 }
 
 function* listFactsOfMembers(path, members, isInput) {
@@ -72,9 +96,11 @@ function* listFactsOfMembers(path, members, isInput) {
   if (isInput) yield toFact(path, `requires {${required.sort().join(', ')}}`);
   for (const member of members) {
     const memberPath = [...path, getName(member)];
-    if (!isInput && !member.questionToken) yield toFact(memberPath, 'is present');
+    if (!isInput && !member.questionToken && member.parameters)
+      yield toFact(memberPath, 'is defined');
     if (member.parameters) yield* listFactsOfSignature(memberPath, member);
-    else yield* listFactsOfType(memberPath, member.type, isInput);
+    else if (member.questionToken) yield* listFactsOfType(memberPath, member.type, isInput);
+    else yield* listFactsOfValue(memberPath, member.type, isInput);
   }
 }
 

@@ -88,7 +88,7 @@ function olderVersionError(version: number): RollcallError {
     'OLDER_VERSION',
     `the data directory has cluster version ${version}, which this build reads only from a backup; nothing was changed`,
     {
-      hint: 'start the cluster with the build that wrote it and run its `rollcall backup save FILE`; then run `rollcall backup restore FILE --to NEW_DIRECTORY` with this build, which converts all data',
+      hint: 'start the cluster with the build that wrote it, run its `rollcall backup save FILE`, and stop its members, agents and SDK programs, which misread this build; then run `rollcall backup restore FILE --to DIRECTORY --keep-old-data` with this build, which converts all data',
     },
   );
 }

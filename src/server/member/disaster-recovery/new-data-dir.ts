@@ -12,7 +12,7 @@ import {
   makeDirectory,
   PRIVATE_DIR_MODE,
 } from '../../../common/lib/fs/directories.js';
-import { RollcallError } from '../../../common/model/errors.js';
+import { isRollcallError, RollcallError } from '../../../common/model/errors.js';
 import { lockDirectory } from '../../storage/data-dir-lock.js';
 import {
   isIgnorableEntry,
@@ -97,7 +97,11 @@ async function validateOutputDir(
   if (existsSync(outputDir)) {
     if (!statSync(outputDir).isDirectory()) fail('is a file');
     await lockAndFinishSwap(outputDir);
-    const identity = await readDataDirIdentity(outputDir);
+    const identity = await readDataDirIdentity(outputDir).catch((error) => {
+      // Data that this build cannot read is still a member's, and can be moved aside.
+      if (!isRollcallError(error, 'OLDER_VERSION')) throw error;
+      return { name: 'a member of an older build' };
+    });
     if (identity !== undefined && existingDataHint !== undefined)
       fail(`contains the data of ${identity.name ?? 'a member'}`, existingDataHint);
     const isEmpty = (await readdir(outputDir)).every(isIgnorableEntry);

@@ -75,6 +75,27 @@ test.each([
     '$& readonly a: 1;',
     '`SemaphoreOptions`',
   ],
+  [
+    'a result that can be absent',
+    REPORT,
+    /(setVoters\(.*<string)>/,
+    '$1 | undefined>',
+    '`Admin.setVoters`',
+  ],
+  [
+    'a new required field of an argument',
+    REPORT,
+    /interface CheckUpdate.*/,
+    '$& readonly a: 1;',
+    '`CheckUpdate`',
+  ],
+  [
+    'a renamed metric of callers',
+    'docs/reference/balancing.md',
+    '| `rollcall_client_panic`',
+    '| `rollcall_panic`',
+    '`rollcall_client_panic`',
+  ],
   ['a changed result', REPORT, /(setVoters\(.*)<string>/, '$1<void>', '`Admin.setVoters`'],
   ['a renamed command', CLI_PAGE, '## rollcall undrain', '## rollcall lift', '`rollcall undrain`'],
   [

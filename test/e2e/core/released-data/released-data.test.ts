@@ -104,6 +104,9 @@ describe.each(FIXTURES)('cluster version $version', ({ version, commit }) => {
         .toMatch(/cluster version 12.*rollcall backup save.*rollcall backup restore/s);
       const original = extract('data', temporaryDirectory());
       execFileSync('diff', ['-r', '--exclude=lock', '--exclude=owner.token', original, dataDir]);
+      runCli('backup', 'restore', join(directory, 'backup'), '--to', dataDir, '--keep-old-data');
+      expect(readdirSync(dataDir).filter((name) => name.startsWith('before-'))).toHaveLength(1);
+      await cluster.startAll();
     });
   else
     test('a member starts on its data directory, which a crash has left', async () => {
