@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { Hono, type MiddlewareHandler } from 'hono';
 import { AggregatorRegistry, Counter, type Registry } from 'prom-client';
 import { extractHost, unmapIpv4 } from '../../common/lib/net/address.js';
+import { NO_TOKEN } from '../../common/model/access.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { createFaultHandler } from '../../protocols/api/fault-isolation.js';
 import { SharedTicker } from '../../protocols/api/shared-ticker.js';
@@ -54,8 +55,8 @@ export async function startHttpApi(
   app.get('/', (c) => c.text(GUIDE));
   if (context.network === undefined) addMetrics(app, options.registries ?? [context.metrics]);
   const longPollLimiter = new LongPollLimiter(memory);
-  // On the `--listen` address, the default is that address's token. A blank one is anonymous.
-  const defaultClient = context.connect(context.network === undefined ? { token: () => '' } : {});
+  // On the `--listen` address, the default is that address's token.
+  const defaultClient = context.connect(context.network === undefined ? { token: NO_TOKEN } : {});
   const resources = { memory, sendBufferBudget, longPollLimiter, defaultClient };
   app.route('/api/v1', createApi(context, options.catalog, resources));
   app.notFound(rejectRoute);

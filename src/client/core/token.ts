@@ -3,12 +3,14 @@
  * namespace, which are sent with every call. A token never appears in an error or log message, even
  * if it is malformed.
  */
+
 import { readFileSync, statSync } from 'node:fs';
 import type { Metadata } from '@grpc/grpc-js';
 import { parseToken, validateTokenCharacters } from '../../common/codec/api-token.js';
 import { bindAsyncContext } from '../../common/lib/async/async-context.js';
 import { extractHost, isLoopback } from '../../common/lib/net/address.js';
 import { Secret } from '../../common/lib/secret.js';
+import { NO_TOKEN } from '../../common/model/access.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { findTokenNamespace } from '../../common/model/namespace.js';
 import { NAMESPACE_HEADER } from '../../common/rpc/service-definitions.js';
@@ -34,6 +36,7 @@ export function createTokenSource(
   tokenOption: ClientOptions['token'],
   log: ClientLogger = NOOP_LOGGER,
 ): TokenSource | undefined {
+  if (tokenOption === NO_TOKEN) return undefined;
   if (typeof tokenOption === 'function')
     return createRefreshingSource('the token callback', bindAsyncContext(tokenOption), log);
   const text = tokenOption ?? process.env.ROLLCALL_TOKEN ?? '';

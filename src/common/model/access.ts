@@ -141,6 +141,9 @@ export interface IssuerRule {
   readonly signInPrompt: string;
 }
 
+/** A `token` option that makes a client anonymous, whatever the environment has. */
+export const NO_TOKEN = (): string => '';
+
 /** The `keys` of an issuer whose keys each member fetches from its own Kubernetes API server. */
 export const KUBERNETES_KEYS = 'kubernetes';
 
