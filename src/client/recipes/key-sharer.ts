@@ -8,6 +8,7 @@
  * after the function has returned. Exclusion therefore does not depend on the assignment.
  */
 
+import { once } from 'node:events';
 import { EndSignal } from '../../common/lib/async/async-context.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
@@ -39,6 +40,9 @@ export interface SharerOptions<Key extends GroupKey> {
   readonly fn: (owned: OwnedKey<Key>) => unknown;
   /** Runs a callback in the async context of the call of `share`. */
   readonly inContext: (callback: () => void) => void;
+  /** The keys whose functions are running, also for the participant's earlier nodes. */
+  readonly runningKeys: Set<string>;
+  readonly onFunctionEnd: () => void;
   /** Aborts when the keys must be handed over. */
   readonly signal: AbortSignal;
 }
@@ -59,10 +63,13 @@ interface Write {
 export class KeySharer<Key extends GroupKey> {
   /** Settles when all functions have returned and all keys are released or lost. */
   readonly done: Promise<void>;
+  /** Resolves when it has aborted its functions and starts no more. */
+  readonly stopped: Promise<unknown>;
+  readonly #stopController = new AbortController();
   readonly #options: SharerOptions<Key>;
   readonly #id: string;
   readonly #ownerships = new Map<string, Ownership>();
-  readonly #scheduleUpdate = createTickScheduler(() => this.#update());
+  readonly scheduleUpdate = createTickScheduler(() => this.#update());
   #finish: (() => void) | undefined;
   #stopReason: Error | undefined;
   #failure: { readonly error: unknown } | undefined;
@@ -74,9 +81,10 @@ export class KeySharer<Key extends GroupKey> {
   constructor(options: SharerOptions<Key>) {
     const { view, node, signal } = options;
     this.#options = options;
+    this.stopped = once(this.#stopController.signal, 'abort');
     this.#id = lastPathSegment(node.path);
     this.#writtenRevision = node.createRevision;
-    const listener = view.changes.listen(this.#scheduleUpdate);
+    const listener = view.changes.listen(this.scheduleUpdate);
     const removers = [signal, node.signal, node.session.signal].map((source) =>
       onAbort(source, () => this.#stop(source.reason)),
     );
@@ -89,7 +97,7 @@ export class KeySharer<Key extends GroupKey> {
         else reject(this.#failure.error);
       };
     });
-    this.#scheduleUpdate();
+    this.scheduleUpdate();
   }
 
   /** True if the running code was called from the function of one of the keys. */
@@ -98,10 +106,15 @@ export class KeySharer<Key extends GroupKey> {
     return [...this.#ownerships.values()].some((ownership) => callers.includes(ownership));
   }
 
+  get hasFailed(): boolean {
+    return this.#failure !== undefined;
+  }
+
   #stop(reason: Error): void {
     this.#stopReason ??= reason;
+    this.#stopController.abort(reason);
     for (const ownership of this.#ownerships.values()) ownership.abort(this.#stopReason);
-    this.#scheduleUpdate();
+    this.scheduleUpdate();
   }
 
   #update(): void {
@@ -121,7 +134,8 @@ export class KeySharer<Key extends GroupKey> {
   }
 
   #updateOwnerships(wanted: ReadonlySet<string>): void {
-    const { owners } = this.#options.view;
+    const { view, runningKeys } = this.#options;
+    const { owners } = view;
     for (const [name, ownership] of this.#ownerships) {
       const isOwned = owners.get(name)?.createRevision === ownership.createRevision;
       if (!ownership.signal.aborted && !(isOwned && wanted.has(name)))
@@ -129,7 +143,7 @@ export class KeySharer<Key extends GroupKey> {
       if (!isOwned && !ownership.isRunning) this.#ownerships.delete(name);
     }
     for (const [name, owner] of owners)
-      if (this.#isOwn(owner) && !this.#ownerships.has(name))
+      if (this.#isOwn(owner) && !this.#ownerships.has(name) && !runningKeys.has(name))
         this.#options.inContext(() => this.#start(name, owner.createRevision, wanted.has(name)));
   }
 
@@ -142,7 +156,7 @@ export class KeySharer<Key extends GroupKey> {
   }
 
   #start(name: string, createRevision: number, isWanted: boolean): void {
-    const { deps, list, fn } = this.#options;
+    const { deps, list, fn, runningKeys, onFunctionEnd } = this.#options;
     const { signal, end: abort } = new EndSignal();
     const ownership = { createRevision, signal, abort, isRunning: false };
     const key = list.keysByName.get(name);
@@ -150,12 +164,14 @@ export class KeySharer<Key extends GroupKey> {
     if (!isWanted || key === undefined || this.#stopReason !== undefined)
       return abort(keyMovedError(name));
     ownership.isRunning = true;
+    runningKeys.add(name);
     void deps.holders
       .run(ownership, () => fn({ key, signal, fencingToken: createRevision }))
       .catch((error) => this.#onFunctionError(key, signal, error))
       .finally(() => {
         ownership.isRunning = false;
-        this.#scheduleUpdate();
+        runningKeys.delete(name);
+        onFunctionEnd();
       });
   }
 
@@ -171,7 +187,7 @@ export class KeySharer<Key extends GroupKey> {
 
   /** Returns the next write, or undefined if the nodes are as they should be. */
   #planWrite(wanted: ReadonlySet<string>): Write | undefined {
-    const { view, list, node } = this.#options;
+    const { view, list, node, runningKeys } = this.#options;
     const offer = view.offers.get(this.#id);
     const ownOffer = offer !== undefined && this.#isOwn(offer) ? offer : undefined;
     const listPath = `${view.path}/${SHARES_NAME}/${list.hash}`;
@@ -193,7 +209,9 @@ export class KeySharer<Key extends GroupKey> {
       deletes.push({ path: offerPath, createRevision: ownOffer.createRevision });
     // Releases are written alone, so that a conflicting claim cannot delay another participant.
     const claims = [...(deletes.length > 0 ? [] : wanted)]
-      .filter((name) => !view.owners.has(name) && !this.#ownerships.has(name))
+      .filter(
+        (name) => !view.owners.has(name) && !this.#ownerships.has(name) && !runningKeys.has(name),
+      )
       .slice(0, KEYS_PER_WRITE_MAX);
     if (deletes.length + claims.length === 0) return undefined;
     const build = (t: SessionTransaction): void => {
@@ -222,7 +240,7 @@ export class KeySharer<Key extends GroupKey> {
         await sleep(deps.time, RETRY_DELAY_MS, node.session.signal);
     }
     this.#isWriting = false;
-    this.#scheduleUpdate();
+    this.scheduleUpdate();
   }
 
   /**

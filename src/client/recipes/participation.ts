@@ -1,6 +1,6 @@
 /**
  * A participant of a group. It keeps one node in the group, replaces the node when it is lost, and
- * runs a `KeySharer` for each node in turn, so that one process never runs a key twice at once.
+ * runs a `KeySharer` for each node. A function that outlasts its node holds back only its own key.
  */
 
 import { bindAsyncContext } from '../../common/lib/async/async-context.js';
@@ -26,7 +26,10 @@ export class GroupParticipation implements api.Participation {
   readonly #waitOptions: WaitOptions;
   readonly #node: ObservableValue<QueueNode>;
   readonly #leaveController = new AbortController();
-  #sharer: Pick<KeySharer<api.GroupKey>, 'done' | 'isCaller'> | undefined;
+  /** The sharer of the current node, and the earlier ones whose functions are still running. */
+  readonly #sharers = new Set<
+    Pick<KeySharer<api.GroupKey>, 'done' | 'isCaller' | 'scheduleUpdate'>
+  >();
   #isSharing = false;
 
   constructor(deps: RecipeDeps, view: GroupView, waitOptions: WaitOptions, first: AcquiredLock) {
@@ -58,14 +61,22 @@ export class GroupParticipation implements api.Participation {
     if (this.#isSharing)
       throw invalidArgument('this participant already shares keys; end that call of share first');
     const inContext = bindAsyncContext((callback: () => void) => callback());
+    const runningKeys = new Set<string>();
+    const onFunctionEnd = (): void => {
+      for (const sharer of this.#sharers) sharer.scheduleUpdate();
+    };
+    const shared = { deps, view, authErrors, list, fn, inContext, runningKeys, onFunctionEnd };
     const shareUntil = async (signal: AbortSignal): Promise<void> => {
       closeSignal.throwIfAborted();
       for (;;) {
         const node = await this.#node.waitFor((it) => !it.signal.aborted, signal);
-        if (node === undefined || signal.aborted) return;
+        if (node === undefined || signal.aborted) return this.#waitForSharers();
         if (node.signal.aborted) continue;
-        this.#sharer = new KeySharer({ deps, view, authErrors, node, list, fn, inContext, signal });
-        await this.#sharer.done;
+        const sharer = new KeySharer({ ...shared, node, signal });
+        this.#sharers.add(sharer);
+        const ended = Promise.allSettled([sharer.done]).then(() => this.#sharers.delete(sharer));
+        await Promise.race([sharer.stopped, ended]);
+        if (sharer.hasFailed) return this.#waitForSharers().then(() => sharer.done);
       }
     };
     this.#isSharing = true;
@@ -84,7 +95,7 @@ export class GroupParticipation implements api.Participation {
   async leave(): Promise<void> {
     this.#leaveController.abort(new RollcallError('CLOSED', 'the participant has left its group'));
     // Leaving waits for the function that has called this.
-    if (this.#sharer?.isCaller !== true) await this.left;
+    if (![...this.#sharers].some(({ isCaller }) => isCaller)) await this.left;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -109,9 +120,13 @@ export class GroupParticipation implements api.Participation {
     await released;
   }
 
+  async #waitForSharers(): Promise<void> {
+    await Promise.allSettled([...this.#sharers].map(({ done }) => done));
+  }
+
   /** The place keeps its session open, so it is released only after the functions have returned. */
   async #release(place: AcquiredLock): Promise<void> {
-    await Promise.allSettled([this.#sharer?.done]);
+    await this.#waitForSharers();
     await place.releaseQuietly();
   }
 

@@ -135,6 +135,27 @@ test.each(['session', 'group', 'participant', 'shares', 'keys'])(
   },
 );
 
+test.each(['session', 'group', 'participant'])(
+  'a function that ignores its signal holds back only its own key after the loss of the %s',
+  async (target) => {
+    const { path, join, waitForCounts, stops, overlaps } = setUp();
+    const step = new AbortController();
+    const stepDone = once(step.signal, 'abort');
+    onTestFinished(() => step.abort());
+    let abortCount = 0;
+    const { client, me } = await join('a', KEYS, async () => abortCount++ === 0 && stepDone);
+    await waitForCounts({ a: 6 });
+    if (target === 'session') await admin.admin.revokeSession(client.describe().sessions[0]!.id);
+    else await admin.delete(target === 'group' ? path : `${path}/${me.id}`, { recursive: true });
+    await until(() => stops.length === 6, 'all keys are told to stop');
+    await waitForCounts({ a: 6 });
+    step.abort();
+    await using observer = admin.group(path);
+    await until(() => KEYS.every((key) => observer.ownerOf(key)), 'the last key is taken again');
+    expect(overlaps).toEqual([]);
+  },
+);
+
 test('a function that throws hands all keys over, and share rejects with its error', async () => {
   const { path, join, waitForCounts } = setUp();
   await using group = admin.group(path);
