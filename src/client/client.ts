@@ -144,7 +144,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   #deregistered: Promise<void> | undefined;
   #unsubscribeFromSignals: (() => void) | undefined;
   /** True if the close has released a lock that the application may still be using. */
-  #hasReleasedHandles = false;
+  /** True if the close has cut off work under a lock, which must not go on or pass for complete. */
+  #hasInterruptedLocks = false;
 
   constructor(deps: ClientDeps, config: ClientConfig) {
     const depsAndConfig = { ...deps, ...config };
@@ -270,14 +271,18 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   /** Closes the client on a signal while it has locks, after the process's servers have drained. */
   #subscribeToSignals(): (() => void) | undefined {
     const isIdle = (): boolean => !this.#recipeDeps.session.isInUse;
+    const { shutdowns } = this.#registrations;
+    let hadServers = false;
     return this.#context.onShutdownSignal?.({
-      shutDown: async () => undefined,
+      shutDown: async () => {
+        hadServers = shutdowns.handlesSignals;
+      },
       releaseResources: async () => {
-        if (!isIdle() && !this.#registrations.shutdowns.handlesSignals)
-          await this.#startClose(true);
+        if (!isIdle() && !shutdowns.handlesSignals) await this.#startClose(true);
       },
       isIdle,
-      mustExit: () => this.#hasReleasedHandles,
+      // A process with servers exits by itself, as it does without locks.
+      mustExit: () => !hadServers && this.#hasInterruptedLocks,
     });
   }
 
@@ -543,7 +548,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       this.#registrations.shutdowns.longestTimeoutMs ??
       SHUTDOWN_TIMEOUT_MS_DEFAULT;
     const result = await this.#recipeDeps.holders.stop(timeoutMs, isProcessSignal);
-    this.#hasReleasedHandles = result.hasUnreleasedHandles && !result.hasRunningFunctions;
+    this.#hasInterruptedLocks = result.hasInterruptedLocks;
     if (!result.hasRunningFunctions) return;
     const text = 'a function has not returned after its signal aborted; its lock is left to expire';
     this.#context.log.warn({ timeoutMs }, text);

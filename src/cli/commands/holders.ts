@@ -21,7 +21,8 @@ const HELP = `
 AGE is the time since the client asked for the lock or joined, so a holder's includes its wait.
 HOST comes from the client's label, which ends in "on HOST" unless the program has set its own.
 Without the permission "operate /", a client that has set a value has no HOST or CLIENT.
-A client that has died keeps its place until its session expires.`;
+A client that has died keeps its place until its session expires.
+Locks that Consul's or Curator's clients hold are not listed.`;
 
 interface Row extends QueueEntry {
   /** The label of the session, or undefined if it is unknown. */

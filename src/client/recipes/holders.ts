@@ -20,8 +20,8 @@ export interface Holder {
 export interface StopResult {
   /** True if a function is still running, so that its lock must not be released. */
   readonly hasRunningFunctions: boolean;
-  /** True if the application was asked to release a lock, and has not done so. */
-  readonly hasUnreleasedHandles: boolean;
+  /** True if a job has returned because it was aborted, or a handle was not released. */
+  readonly hasInterruptedLocks: boolean;
 }
 
 export class Holders {
@@ -34,6 +34,7 @@ export class Holders {
   readonly #stopController = new AbortController();
   /** The functions from which the running code was called, outermost first. */
   readonly #callers = new AsyncLocalStorage<readonly Holder[]>();
+  #hasInterruptedJob = false;
 
   constructor(time: Time) {
     this.#time = time;
@@ -64,6 +65,15 @@ export class Holders {
     }
   }
 
+  /** Like `run`, for a function whose return normally means that its work is complete. */
+  runJob<T>(holder: Holder, fn: () => Promise<T>): Promise<T> {
+    return this.run(holder, async () => {
+      const result = await fn();
+      this.#hasInterruptedJob ||= this.stopSignal.aborted;
+      return result;
+    });
+  }
+
   /** Records a lock that the application releases itself. Returns a function to call then. */
   addHandle(holder: Holder): () => void {
     return this.#add(this.#handles, holder);
@@ -87,7 +97,8 @@ export class Holders {
       this.#waitUntilEmpty(this.#functions, timeoutMs),
       this.#waitUntilEmpty(handles, Math.min(timeoutMs, RELEASE_WAIT_MS_MAX)),
     ]);
-    return { hasRunningFunctions: this.hasFunctions, hasUnreleasedHandles: handles.size > 0 };
+    const hasInterruptedLocks = this.#hasInterruptedJob || (handles.size > 0 && !this.hasFunctions);
+    return { hasRunningFunctions: this.hasFunctions, hasInterruptedLocks };
   }
 
   /** Makes the deadline of `stop` pass now. */

@@ -61,7 +61,7 @@ function createLockMethods<Handle extends object>(
       const acquiredLock = await acquireLock(options);
       const { queueNode } = acquiredLock;
       try {
-        return await deps.holders.run(queueNode, () => fn(toHandle(queueNode)));
+        return await deps.holders.runJob(queueNode, () => fn(toHandle(queueNode)));
       } finally {
         // A failed release is only logged, so that it does not mask the callback's result.
         await acquiredLock.releaseQuietly();

@@ -73,6 +73,20 @@ test.each([
   expect(await listWaiters(client, `/${mode}`)).toEqual([]);
 });
 
+test('a job that the signal has interrupted does not go on, or exit, as if it were complete', async () => {
+  const program = await start('job');
+  program.child.kill('SIGTERM');
+  expect(await program.exited).toEqual([null, 'SIGTERM']);
+  expect(program.output).toBe('ready\nfinished with 1 nodes\n');
+});
+
+test('a server that holds a lock for life passes it on, and exits by itself', async () => {
+  const program = await start('server-holds');
+  program.child.kill('SIGTERM');
+  expect(await program.exited).toEqual([0, null]);
+  expect(await listWaiters(client, '/server-holds')).toEqual([]);
+});
+
 test('a process that no longer holds a lock is ended by the signal at once', async () => {
   const program = await start('idle');
   program.child.kill('SIGTERM');

@@ -47,6 +47,13 @@ if (mode === 'acquire') {
   await client.election(path).run(work);
 } else if (mode === 'fails') {
   await lock.run((held) => work(held).then(() => Promise.reject(new Error('the step has failed'))));
+} else if (mode === 'job') {
+  await lock.run(work);
+  print('complete');
+} else if (mode === 'server-holds') {
+  await client.register('holder', createServer().listen(0, '127.0.0.1'));
+  await lock.acquire();
+  print('ready');
 } else if (mode === 'retries') {
   for (;;) await lock.run(work).catch(() => undefined);
 } else await lock.run(work);
