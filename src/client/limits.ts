@@ -21,7 +21,7 @@ export const KEYS_PER_WRITE_MAX = 150;
 export const SESSION_LINGER_MS = 100;
 /**
  * How long a process that stops on a signal waits for the application to release the locks that it
- * has acquired by hand. It is short, because a leader may rely on the close and never resign.
+ * has taken with `acquire`. It is short, because a leader may rely on the close and never resign.
  */
 export const RELEASE_WAIT_MS_MAX = 2_000;
 /**

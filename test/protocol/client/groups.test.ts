@@ -103,7 +103,7 @@ test('the next owner starts only after the function of the previous one has retu
   await waitForCounts({ a: 2 });
   const b = await join('b', ['x', 'y', 'only-b']);
   const closed = a.client.close();
-  await until(() => stops.length === 2, 'both keys are told to stop');
+  await until(() => stops.length === 2, 'both keys are aborted');
   await waitForCounts({ a: 2, b: 1 });
   expect(b.group.ownerOf('x')?.participant.value).toBe('a');
   step.abort();
@@ -147,7 +147,7 @@ test.each(['session', 'group', 'participant'])(
     await waitForCounts({ a: 6 });
     if (target === 'session') await admin.admin.revokeSession(client.describe().sessions[0]!.id);
     else await admin.delete(target === 'group' ? path : `${path}/${me.id}`, { recursive: true });
-    await until(() => stops.length === 6, 'all keys are told to stop');
+    await until(() => stops.length === 6, 'all keys are aborted');
     await waitForCounts({ a: 6 });
     step.abort();
     await using observer = admin.group(path);
