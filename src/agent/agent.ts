@@ -393,6 +393,7 @@ function createContext(options: AgentOptions): AgentContext {
       logger.error({ event: 'agent.client', ...fields }, message),
   };
   const defaults = {
+    inspectOnly: true,
     label: formatAgentLabel(settings.host),
     logger: clientLogger,
     ...clientOptions,
@@ -409,6 +410,7 @@ function createContext(options: AgentOptions): AgentContext {
     namespace,
     tls: tls && { ca: tls.ca, serverName: tls.serverName },
   };
+  const mode = { dropsDeniedLists: true };
   return {
     settings,
     inheritedSockets,
@@ -419,11 +421,19 @@ function createContext(options: AgentOptions): AgentContext {
     time: systemTime,
     logger,
     metrics: new MetricsRegistry(),
-    client: connectInternal(endpoints, { ...defaults, cacheDir: join(settings.dataDir, 'cache') }),
+    client: connectInternal(
+      endpoints,
+      { ...defaults, cacheDir: join(settings.dataDir, 'cache') },
+      mode,
+    ),
     connect: ({ token, ...options }) =>
       token === undefined
-        ? connectInternal(endpoints, { ...defaults, ...options })
-        : connectInternal(endpoints, { ...delegated, ...options, token }, { isDelegated: true }),
+        ? connectInternal(endpoints, { ...defaults, ...options }, mode)
+        : connectInternal(
+            endpoints,
+            { ...delegated, ...options, token },
+            { ...mode, isDelegated: true },
+          ),
   };
 }
 

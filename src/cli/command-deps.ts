@@ -23,7 +23,7 @@ export interface CommandDeps {
 
 const ignore = (): void => undefined;
 /** Commands print their own errors. Without a logger, the SDK would repeat them as warnings. */
-const SILENT_LOGGER = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+export const SILENT_LOGGER = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
 /** The SDK is loaded only when a command runs, so that help is instant. */
 const SYSTEM_DEPS: CommandDeps = {

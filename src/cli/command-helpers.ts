@@ -7,11 +7,11 @@
 import { hostname } from 'node:os';
 import { type CommandOptions, Option, Command as PlainCommand } from 'commander';
 import { findEndpoints, findTls } from '../client/find-endpoints.js';
-import type { Client } from '../client/index.js';
+import type { Client, ClientLogger } from '../client/index.js';
 import { describeDuration } from '../common/format/units.js';
 import { isRollcallError, type RollcallError } from '../common/model/errors.js';
 import { DEFAULT_NAMESPACE, findTokenNamespace } from '../common/model/namespace.js';
-import { getCommandDeps } from './command-deps.js';
+import { getCommandDeps, SILENT_LOGGER } from './command-deps.js';
 import { Exit, resolveError } from './errors.js';
 import { getCommandPath, LIST, resolveSubcommand } from './help.js';
 import { checkNamespaceExists } from './hints/not-found.js';
@@ -60,9 +60,26 @@ export async function openClient(
   return getCommandDeps().connect(endpoints, {
     namespace,
     failFast: true,
+    inspectOnly: true,
     timeoutMs: timeout,
     label: buildSessionLabel(command),
+    logger: createRefusalLogger(),
   });
+}
+
+/**
+ * Returns a logger that notes once that the cluster refuses the credentials of a command that waits
+ * or watches. The SDK keeps retrying, so no call fails with that error.
+ */
+function createRefusalLogger(): ClientLogger {
+  let hasNoted = false;
+  const warn = ({ error, event }: { readonly error?: unknown; readonly event?: string }): void => {
+    // A connection that is lost when its token expires is opened again with the next token.
+    if (hasNoted || event !== undefined || !isRollcallError(error, 'UNAUTHENTICATED')) return;
+    hasNoted = true;
+    note(`rollcall: the cluster refuses this command's credentials; retrying: ${error.message}`);
+  };
+  return { ...SILENT_LOGGER, warn };
 }
 
 /**

@@ -8,6 +8,7 @@ import {
 } from '../common/catalog/fallback.js';
 import { isCapacity } from '../common/catalog/routing.js';
 import { getVersionPolicy } from '../common/catalog/version-policy.js';
+import { getFailoverPolicy } from '../common/codec/balancing-fields.js';
 import { count, describeAgo, describeDuration, describeUntil } from '../common/format/units.js';
 import { describeInactiveCause } from '../common/format/version-policy.js';
 import { getCondition } from '../common/model/instance-status.js';
@@ -74,5 +75,7 @@ function explainNotServed(suspect: RememberedSuspect, snapshot: ServiceSnapshot)
     if (cause !== undefined) return cause;
   }
   const window = describeDuration(SUSPECT_BURST_WINDOW_MS);
-  return `fewer than ${SUSPECT_BURST_MIN} instances timed out within ${window} of each other (see --minimum-healthy)`;
+  if (getFailoverPolicy(snapshot.settings.fields) === undefined)
+    return 'the leader has yet to list it';
+  return `another region's stale copies take precedence while fewer than ${SUSPECT_BURST_MIN} instances have timed out within ${window} of each other`;
 }

@@ -12,11 +12,10 @@ import {
   describeSharedName,
 } from '../common/format/hosts.js';
 import { describeDuration, describeUntil } from '../common/format/units.js';
-import { sleep } from '../common/lib/time/timeout.js';
 import { isRollcallError } from '../common/model/errors.js';
 import { namesOtherHost, toHostKey } from '../common/model/hosts.js';
 import { hasReason } from '../common/model/instance-status.js';
-import { getCommandDeps, wallMs } from './command-deps.js';
+import { wallMs } from './command-deps.js';
 import type { Flags } from './command-helpers.js';
 import { Failure } from './errors.js';
 import { warnAboutDubboProviders } from './hints/dubbo-providers.js';
@@ -28,6 +27,7 @@ import {
   explainCapacityRejection,
   getOverrideExpiry,
   printImpacts,
+  waitUntilNotified,
 } from './instance-actions.js';
 import { describeInstanceName } from './option-parsers.js';
 import { note, printable, printText } from './output.js';
@@ -94,10 +94,7 @@ const isHostDrained = (instance: Instance) => hasReason(instance, 'host_drained'
 
 /** Waits until callers know of the drain. Throws if the host receives traffic again by then. */
 async function waitForCallers(client: Client, name: string, waitMs: number): Promise<void> {
-  if (waitMs > 0) {
-    note(`waiting ${describeDuration(waitMs)} until all callers are notified`);
-    await sleep(getCommandDeps().time, waitMs);
-  }
+  await waitUntilNotified(waitMs);
   const host = await client.admin.host(name);
   if (host?.drain === undefined)
     throw new Failure(`the drain of ${name} has already ended`, 'see `rollcall events audit`');

@@ -5,17 +5,19 @@
  * Invariant: nothing is changed until every name has been resolved.
  */
 
-import type { Client, DrainImpact, OverrideView } from '../client/index.js';
+import type { Client, DrainImpact, OverrideView, ServiceDetails } from '../client/index.js';
 import { describeRemedy } from '../common/catalog/capacity-guard.js';
 import { SERVICES_ROOT } from '../common/codec/instance.js';
 import { describeActor } from '../common/format/actors.js';
-import { count } from '../common/format/units.js';
+import { count, describeDuration } from '../common/format/units.js';
 import { groupBy } from '../common/lib/collections/group-by.js';
+import { sleep } from '../common/lib/time/timeout.js';
 import { LOCAL_ONLY } from '../common/model/regions.js';
+import { getCommandDeps } from './command-deps.js';
 import { Failure, rethrowWithHint, UsageError } from './errors.js';
 import { instanceNotFoundError } from './hints/not-found.js';
 import { describeInstanceName, type InstanceName } from './option-parsers.js';
-import { printText } from './output.js';
+import { note, printText } from './output.js';
 
 /**
  * Requires a `--reason` except in a dry run, because other operators will see the drain or block
@@ -103,11 +105,7 @@ export async function runInstanceAction(
  * The impact of an operator action on one service: how many UP instances remain, and how many
  * clients subscribe to it. It is reported in the same form for `--dry-run` and for the real action.
  */
-interface Impact extends DrainImpact {
-  readonly subscribers: number;
-  /** How long it takes until all callers know that an instance is draining. */
-  readonly drainWaitMs: number;
-}
+type Impact = DrainImpact & Pick<ServiceDetails, 'subscribers' | 'drainWaitMs' | 'drainWaitCause'>;
 
 /**
  * Computes, for each affected service, the impact of taking the named instances out of rotation.
@@ -132,8 +130,8 @@ export async function addSubscribers(
 ): Promise<Impact[]> {
   const impacts: Impact[] = [];
   for (const impact of drainImpacts) {
-    const { subscribers, drainWaitMs } = await client.admin.service(impact.service);
-    impacts.push({ ...impact, subscribers, drainWaitMs });
+    const { subscribers, drainWaitMs, drainWaitCause } = await client.admin.service(impact.service);
+    impacts.push({ ...impact, subscribers, drainWaitMs, drainWaitCause });
   }
   return impacts;
 }
@@ -156,10 +154,27 @@ export async function printImpacts(
   }
 }
 
+/** Waits for the time that the cluster needs to notify all callers of a drain. */
+export async function waitUntilNotified(waitMs: number): Promise<void> {
+  if (waitMs === 0) return;
+  note(`waiting ${describeDuration(waitMs)} until all callers are notified`);
+  await sleep(getCommandDeps().time, waitMs);
+}
+
 /** Formats an impact, for example "web: 2 of 3 remain UP; 14 subscribers". */
-export function describeImpact({ service, up, remaining, subscribers }: Impact): string {
+export function describeImpact(impact: Impact): string {
+  const { service, up, remaining, subscribers } = impact;
   const remainingText = up === 0 ? 'none was UP' : `${remaining} of ${up} remain UP`;
-  return `${service}: ${remainingText}; ${count(subscribers, 'subscriber')}`;
+  const waitText = impact.drainWaitCause ? `; drain wait ${describeDrainWait(impact)}` : '';
+  return `${service}: ${remainingText}; ${count(subscribers, 'subscriber')}${waitText}`;
+}
+
+/** Formats a drain wait, for example "8s, set by DNS client at 10.0.0.5". */
+export function describeDrainWait({
+  drainWaitMs,
+  drainWaitCause,
+}: Pick<ServiceDetails, 'drainWaitMs' | 'drainWaitCause'>): string {
+  return `${describeDuration(drainWaitMs)}${drainWaitCause ? `, set by ${drainWaitCause}` : ''}`;
 }
 
 /**

@@ -33,3 +33,8 @@ export const QUEUED_INSTANCES_MAX = 4_000_000;
  * would accumulate while DNS hangs. It is more host names than a proxy's file has.
  */
 export const PENDING_LOOKUPS_MAX = 10_000;
+/**
+ * Maximum number of resources that `apply` reads or writes at once. They share round trips and log
+ * syncs, and are few enough to finish within one request's timeout.
+ */
+export const APPLY_BATCH_RESOURCES_MAX = 64;

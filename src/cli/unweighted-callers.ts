@@ -1,11 +1,7 @@
-/** Warns about the callers that do not follow a traffic split: some Consul and xDS clients, and other regions. */
+/** Warns about the callers that do not follow a traffic split: some xDS clients, and other regions. */
 import type { Client } from '../client/index.js';
-import { route } from '../common/catalog/routing.js';
-import { formatVersionTag } from '../common/catalog/traffic-split.js';
 import { isRollcallError } from '../common/model/errors.js';
-import type { Instance } from '../common/model/instance.js';
 import { LINK_LABEL } from '../common/model/regions.js';
-import type { Split } from '../common/model/split.js';
 import { classifyXdsClient } from '../common/model/xds.js';
 import { callEachMember } from './cluster-status.js';
 import { note, printable } from './output.js';
@@ -13,13 +9,7 @@ import { note, printable } from './output.js';
 const NAMED_CALLERS_MAX = 10;
 
 /** A failed request is only a warning too, because the split has already been written. */
-export async function warnOfUnweightedCallers(
-  client: Client,
-  service: string,
-  { instances, split }: { readonly instances: readonly Instance[]; readonly split: Split },
-): Promise<void> {
-  const consulWarning = describeConsulShare(instances, split);
-  if (consulWarning !== undefined) note(printable(consulWarning));
+export async function warnOfUnweightedCallers(client: Client, service: string): Promise<void> {
   // Listing callers always fails outside the default namespace. Report that only if xDS is enabled.
   let hasXds = true;
   const warnOfGap = (reason: string) => {
@@ -47,14 +37,6 @@ export async function warnOfUnweightedCallers(
     if (!isRollcallError(error)) throw error;
     warnOfGap(error.message);
   }
-}
-
-/** Warns if equal balancing exceeds the split's weight. Members do not track Consul's clients. */
-function describeConsulShare(instances: readonly Instance[], split: Split): string | undefined {
-  const { endpoints, sides } = route(instances, { split });
-  const percent = Math.round((100 * (sides?.new.length ?? 0)) / endpoints.length);
-  if (!(percent > split.weight)) return undefined;
-  return `any Consul clients that ignore weights, such as Traefik and Spring Cloud, send ${percent} % of their calls to ${formatVersionTag(split)}, not ${split.weight} %. Send their calls through Envoy or the agent's proxy`;
 }
 
 function describeImport(service: string): string {

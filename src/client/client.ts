@@ -13,6 +13,7 @@ import { check, checkInteger } from '../common/model/check-options.js';
 import { invalidArgument } from '../common/model/errors.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../common/model/limits.js';
 import { ROOT, validatePath } from '../common/model/path.js';
+import type { Lag } from '../common/model/reader-lag.js';
 import { LOCAL_REGION } from '../common/model/regions.js';
 import { toPlainMessage } from '../common/rpc/protobuf-schema.js';
 import { internalServices, services } from '../common/rpc/service-definitions.js';
@@ -57,7 +58,7 @@ import {
 } from './discovery/catalog-operations.js';
 import { OpenViewTracker, ServiceDiscovery } from './discovery/discovery.js';
 import { createDiskCache, type DiskCache } from './discovery/disk-cache.js';
-import { PollReporter } from './discovery/poll-reporter.js';
+import { LagReporter } from './discovery/lag-reporter.js';
 import type { SignalSubscriber } from './lifecycle/signals.js';
 import { SEMAPHORE_LIMIT_MAX } from './limits.js';
 import { NodeValue } from './node-value.js';
@@ -133,7 +134,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
    */
   #subsetSeed: number | undefined;
   readonly #callStats: CallStatsReporter;
-  readonly #polls: PollReporter;
+  readonly #lags: LagReporter;
   readonly #createTimeoutError = (subject: string, cause?: unknown) =>
     waitTimeoutError(subject, this.#context.clientState.disconnectError.value, cause);
   readonly #onAbort = (): void => void this.close();
@@ -143,7 +144,6 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   #closePromise: Promise<void> | undefined;
   #deregistered: Promise<void> | undefined;
   #unsubscribeFromSignals: (() => void) | undefined;
-  /** True if the close has released a lock that the application may still be using. */
   /** True if the close has cut off work under a lock, which must not go on or pass for complete. */
   #hasInterruptedLocks = false;
 
@@ -162,7 +162,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       time,
       sendReport: (report) => connection.sendCallReport(report),
     });
-    this.#polls = new PollReporter({ time, sendReport: (take) => connection.sendPollReport(take) });
+    this.#lags = new LagReporter({ time, sendReport: (take) => connection.sendPollReport(take) });
     this.blockingQueries = new BlockingQueries(this.#context);
     this.#adminRpc = new AdminRpc(this.#context);
     this.admin = createAdminApi(this.#adminRpc, config.namespace);
@@ -334,8 +334,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     return readServices(this.#context, options);
   }
 
-  reportPoll(service: string, intervalMs: number): void {
-    this.#polls.record(service, intervalMs);
+  reportLag(lag: Lag): void {
+    this.#lags.report(lag);
   }
 
   forwardCalls(report: ServiceReport): boolean {
@@ -424,7 +424,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
         calls: this.#callStats,
         watch: (path, signal) => this.#watch(path, { ...watchOptions, scope: 'subtree', signal }),
         read: (name) =>
-          this.instances(name, filter?.region ? { filter: { region: filter.region } } : {}),
+          this.#inspect(name, filter?.region ? { filter: { region: filter.region } } : {}),
         onClosed: (closedView) => void this.#discoveries.delete(closedView),
         createTimeoutError: this.#createTimeoutError,
       },
@@ -447,8 +447,13 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     const watch = (path: string, signal: AbortSignal): TreeWatch =>
       this.#watch(path, { scope: 'children', signal, filter: options.filter });
     const read = (signal: AbortSignal) =>
-      this.instances(service, { filter: options.filter, signal });
+      this.#inspect(service, { filter: options.filter, signal });
     return streamInstanceEvents({ time: this.#context.time, watch, read }, service, options);
+  }
+
+  /** Reads instances on behalf of a watch, which is no reason for a drain to wait. */
+  #inspect(service: string, options: api.InstancesOptions): Promise<api.InstanceList> {
+    return readInstances({ ...this.#context, inspectOnly: true }, service, options);
   }
 
   watchExports(service: string, checkSnapshot: SnapshotCheck): TreeWatch {
@@ -583,7 +588,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     await this.#registrations.close();
     await diskCacheClosed;
     this.#callStats.close();
-    this.#polls.close();
+    this.#lags.close();
     await runCloseHooks(this);
     await this.#context.connection.close();
     this.#context.clientState.close();

@@ -56,13 +56,19 @@ export function connect(
 /**
  * Like `connect`, with a return type that includes the agent's methods.
  * `isDelegated` means that the token is another program's, which must not gain this host's roles.
+ * `dropsDeniedLists` means that the client serves other programs, which must lose what it may no
+ * longer read.
  * `wrapChannels` lets a test cluster inject faults.
  * @internal
  */
 export function connectInternal(
   endpoints?: string | readonly string[],
   options: ClientOptions = {},
-  { isDelegated = false, wrapChannels = (open: ChannelFactory) => open } = {},
+  {
+    isDelegated = false,
+    dropsDeniedLists = false,
+    wrapChannels = (open: ChannelFactory) => open,
+  } = {},
 ): InternalClient {
   const config = resolveClientConfig(options);
   const { tls = findTls(), log, insecure } = config;
@@ -82,6 +88,7 @@ export function connectInternal(
     entropy: systemEntropy,
     machine: systemHostNetwork,
     onShutdownSignal,
+    dropsDeniedLists,
     emitWarning: options.logger === undefined ? createWarningEmitter(log) : undefined,
   };
   const { cacheDir, namespace } = config;

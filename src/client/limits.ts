@@ -40,3 +40,20 @@ export const TCP_KEEPALIVE_MS = 1_000;
  * may lead to another member. Their backoff adds up to at most 750 ms.
  */
 export const LOAD_BALANCER_ATTEMPTS = 5;
+/**
+ * Interval between HTTP/2 pings to a member. They only clean up unused connections, because a member
+ * that hangs is detected much sooner by its overdue responses.
+ */
+export const PING_INTERVAL_MS = 30_000;
+/** Maximum size of a message from a member. Snapshots and backups arrive in smaller chunks. */
+export const RECEIVE_BYTES_MAX = 16 * 1024 * 1024;
+/** The HTTP/2 flow control window. It holds several pages of a snapshot or blocks of a backup. */
+export const FLOW_CONTROL_WINDOW_BYTES = 2 * 1024 * 1024;
+/** Distinct conditions of which a client without a logger warns at a time. More would be a flood. */
+export const WARNED_CONDITIONS_MAX = 100;
+/** A condition that returns after this time is a new incident, and gives another warning. */
+export const WARNING_QUIET_MS = 3_600_000;
+/** An outage that lasts this long is no failover or restart, and needs an operator. */
+export const OUTAGE_WARNING_MS = 30_000;
+/** Time after which a dial also tries the next address of a host name, as RFC 8305 recommends. */
+export const NEXT_ADDRESS_DELAY_MS = 250;

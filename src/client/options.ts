@@ -25,6 +25,7 @@ export interface ClientConfig
   readonly timeoutMs: number;
   readonly learnMembers: boolean;
   readonly failFast: boolean;
+  readonly inspectOnly: boolean;
   readonly label: string;
   readonly root: PathPrefix;
   /** The namespace. If empty, the token's namespace or the default namespace is used. */
@@ -49,11 +50,12 @@ export function resolveClientConfig(options: ClientOptions): ClientConfig {
   const { timeoutMs = TIMEOUT_MS_DEFAULT, learnMembers = true, failFast = false } = options;
   const { label = defaultLabel(), namespace = process.env.ROLLCALL_NAMESPACE ?? '' } = options;
   const { root, locality, backoff = {}, tls, token, insecure, cacheDir, logger, signal } = options;
-  const { shutdownTimeoutMs } = options;
+  const { shutdownTimeoutMs, inspectOnly = false } = options;
   checkDurationMs('timeoutMs', timeoutMs);
   if (shutdownTimeoutMs !== undefined) checkDurationMs('shutdownTimeoutMs', shutdownTimeoutMs);
   check('learnMembers', typeof learnMembers === 'boolean', 'true or false');
   check('failFast', typeof failFast === 'boolean', 'true or false');
+  check('inspectOnly', typeof inspectOnly === 'boolean', 'true or false');
   checkLabel(label);
   checkRoot(root);
   if (namespace !== '') checkNamespace(namespace);
@@ -77,6 +79,7 @@ export function resolveClientConfig(options: ClientOptions): ClientConfig {
     shutdownTimeoutMs,
     learnMembers,
     failFast,
+    inspectOnly,
     label,
     tls,
     token,

@@ -10,7 +10,7 @@ import { RollcallError } from '../../common/model/errors.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import type { Principal } from '../../protocols/api/member-fanout.js';
 import type { PoolMember } from '../../protocols/consul-common/pool.js';
-import { type DnsBackend, type ResolvedName, WITHOUT_POLL } from '../../protocols/dns/backend.js';
+import { DNS_POLLING, type DnsBackend, type ResolvedName } from '../../protocols/dns/backend.js';
 import { parseName, type ServiceIndex } from '../../protocols/dns/name-parser.js';
 import { ServiceNameTable } from '../../protocols/dns/service-name-table.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
@@ -55,11 +55,11 @@ export class AgentDnsBackend implements DnsBackend {
   }
 
   readService(service: string, principal: InRegion<Principal>): Promise<ServiceState> {
-    return this.#catalog.read(service, principal);
+    return this.#catalog.read(service, principal, DNS_POLLING);
   }
 
   readCatalog(principal: InRegion<Principal>): Promise<CatalogState> {
-    return this.#catalog.waitForAnyChange(principal, WITHOUT_POLL);
+    return this.#catalog.readAll(principal, 'inspection', { allowsEmpty: true });
   }
 
   async listPool(node: string): Promise<readonly PoolMember[]> {

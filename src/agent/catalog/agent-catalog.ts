@@ -6,11 +6,13 @@ import { isDeepStrictEqual } from 'node:util';
 import { Gauge } from 'prom-client';
 import type {
   CatalogReader,
+  CatalogReadOptions,
   CatalogState,
   CatalogWaitOptions,
   InRegion,
   ServiceState,
 } from '../../common/catalog/catalog-reader.js';
+import { LagMeter } from '../../common/catalog/lag-meter.js';
 import { toLocalCatalog, toLocalService } from '../../common/catalog/region-lookup.js';
 import { SERVICES_ROOT, servicePath } from '../../common/codec/instance.js';
 import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
@@ -18,8 +20,9 @@ import type { Cancel } from '../../common/lib/environment.js';
 import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { toHostLabel } from '../../common/lib/net/address.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
-import { validateName } from '../../common/model/path.js';
-import { listPollNames, REGION_LINKS_MAX } from '../../common/model/regions.js';
+import { ROOT, validateName } from '../../common/model/path.js';
+import type { Freshness } from '../../common/model/reader-lag.js';
+import { LOCAL_REGION, REGION_LINKS_MAX } from '../../common/model/regions.js';
 import {
   type FeedOptions,
   InstanceFeed,
@@ -51,8 +54,6 @@ const SWEEP_INTERVAL_MS = 60_000;
 const IDLE_MS = 3_600_000;
 /** How long the list of service names is reused, and how long a request for it may take. */
 const NAMES_TTL_MS = 1_000;
-/** The service name under which polls of the whole catalog are reported. */
-const ALL_SERVICES = '';
 
 type Reader = InRegion<Principal>;
 
@@ -73,6 +74,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
   readonly #catalog: Pool<CatalogSubscription>;
   readonly #authorizers: Pool<TokenAuthorizer>;
   readonly #retainedLists = new RetainedLists(getMemoryBudgets().retainedLists);
+  readonly #lagMeter: LagMeter;
   readonly #stopSweeping: Cancel;
   #names: ReadonlySet<string> = new Set();
   /** The services in the disk cache, which is listed once for each outage. */
@@ -84,6 +86,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
     const { time, metrics } = context;
     this.#context = context;
     this.#identities = identities;
+    this.#lagMeter = new LagMeter(time);
     this.regions = new AgentRegions(context, () => this.#isOutage());
     const budget = getViewBudget(context.client);
     this.#services = new Pool({ time, budget, sizeMax: SUBSCRIPTIONS_MAX, name: 'subscriptions' });
@@ -108,9 +111,11 @@ export class AgentCatalog implements CatalogReader<Principal> {
     });
   }
 
-  async read(service: string, principal: Reader): Promise<ServiceState> {
+  async read(service: string, principal: Reader, freshness: Freshness): Promise<ServiceState> {
     if (principal.region) await this.#checkRegion(principal.region, service);
-    return this.#poll(this.#openService(service, principal), service, principal);
+    const state = await readOnce(this.#openService(service, principal));
+    this.#reportRead(service, principal, freshness);
+    return state;
   }
 
   async waitForChange(
@@ -122,18 +127,20 @@ export class AgentCatalog implements CatalogReader<Principal> {
     return readOnce(this.#openService(service, principal), wait);
   }
 
-  async readAll(principal: Reader): Promise<CatalogState> {
+  async readAll(
+    principal: Reader,
+    freshness: Freshness,
+    { allowsEmpty }: CatalogReadOptions = {},
+  ): Promise<CatalogState> {
     if (principal.region) await this.#checkRegion(principal.region);
-    return this.#poll(this.#openCatalog(principal), ALL_SERVICES, principal);
+    const state = await readOnce(this.#openCatalog(principal, allowsEmpty));
+    this.#reportRead(undefined, principal, freshness);
+    return state;
   }
 
   async waitForAnyChange(principal: Reader, wait: CatalogWaitOptions): Promise<CatalogState> {
     if (principal.region) await this.#checkRegion(principal.region);
     return readOnce(this.#openCatalog(principal, wait.allowsEmpty), wait);
-  }
-
-  recordDelay(reader: Reader, delayMs: number): void {
-    this.#reportPoll(ALL_SERVICES, reader, delayMs);
   }
 
   /**
@@ -223,25 +230,13 @@ export class AgentCatalog implements CatalogReader<Principal> {
     for (const pool of [this.#services, this.#catalog, this.#authorizers]) pool.close();
   }
 
-  /**
-   * Reads for a polling client and reports its interval, because it sees a change only at its next
-   * poll. A read that fails, such as one that the client is denied, does not count.
-   */
-  async #poll<State extends { readonly lastChangeRevision: number }>(
-    reader: ViewReader<State>,
-    service: string,
-    principal: Reader,
-  ): Promise<State> {
-    const atMs = this.#context.time.nowMs();
-    const state = await readOnce(reader);
-    const intervalMs = reader.view.pollTimes.record(principal.identities.join(' '), atMs);
-    this.#reportPoll(service, principal, intervalMs);
-    return state;
-  }
-
-  #reportPoll(service: string, { region }: Reader, intervalMs: number): void {
-    for (const name of listPollNames(service, this.#toViewRegion(region)))
-      this.#context.client.reportPoll(name, intervalMs);
+  #reportRead(service: string | undefined, principal: Reader, freshness: Freshness): void {
+    const { client, settings } = this.#context;
+    const region = principal.region && (this.#toViewRegion(principal.region) ?? LOCAL_REGION);
+    const { identities } = principal;
+    const lag = this.#lagMeter.measure({ root: ROOT, service, region, identities, freshness });
+    if (lag)
+      client.reportLag({ ...lag, reader: `the agent of ${settings.host}, for a ${lag.reader}` });
   }
 
   async #fetchNames(): Promise<ServiceNames> {

@@ -104,14 +104,16 @@ export class CatalogSubscription extends SharedView<CatalogState> {
     );
     const options = { scope: 'subtree', withProtocolData: true } as const;
     const watch = this.#client.watch(SERVICES_ROOT, options) as TreeWatch;
-    watch.subscribe(
-      (event) => this.#enqueue(this.#applyEvent(event)),
-      (error) => {
-        if (this.#resources?.watch === watch) this.end(error ?? createClosedError());
-      },
-    );
     const stopMeasuring = time.every(MEASURE_INTERVAL_MS, () => this.#measureSnapshot(watch));
     this.#resources = { watch, staleListDelay, cacheHandle, stopMeasuring, updates: new Fifo() };
+    watch.deliverTo({
+      onEvent: (event) => this.#enqueue(this.#applyEvent(event)),
+      // A client without any role is refused as a whole, which does not end its watches.
+      onDenied: (error) => error.code === 'DENIED' && watch.cancel(error),
+      onEnd: (error) => {
+        if (this.#resources?.watch === watch) this.end(error ?? createClosedError());
+      },
+    });
   }
 
   /** A catalog that is too large for the agent must be rejected before all of it has arrived. */
@@ -140,7 +142,17 @@ export class CatalogSubscription extends SharedView<CatalogState> {
   protected override end(error: RollcallError): void {
     this.#markStale(0);
     this.#resources?.updates.clear();
+    if (error.code === 'DENIED') this.#forget();
     super.end(error);
+  }
+
+  /** Drops a catalog that the token may no longer read, so that no later outage brings it back. */
+  #forget(): void {
+    this.#entry = undefined;
+    this.#staleState = undefined;
+    this.#freshness = { type: 'stale', sinceMs: this.time.nowMs() };
+    this.#resources?.cacheHandle?.remove();
+    this.unsubscribe();
   }
 
   #markStale(ageMs: number): void {

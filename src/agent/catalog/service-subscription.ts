@@ -73,6 +73,7 @@ export class ServiceSubscription extends SharedView<ServiceState> {
       return;
     }
     this.error = error;
+    if (error?.code === 'DENIED') this.state = undefined;
     // A member that has just started has no instances either, so the first list may be empty only
     // if a quorum has confirmed it. Copies also disappear when their import expires or is removed.
     const isKnown =

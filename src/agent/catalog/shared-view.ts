@@ -2,7 +2,6 @@
 
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import { RollcallError } from '../../common/model/errors.js';
-import { PollTimes } from '../../protocols/api/cache/poll-times.js';
 import { VIEW_OVERHEAD_BYTES } from '../../protocols/api/limits.js';
 import type { PooledResource } from './pool.js';
 
@@ -11,7 +10,6 @@ export const LOAD_TIMEOUT_MS = 3_000;
 
 export abstract class SharedView<State extends object> implements PooledResource {
   readonly listeners = new Set<() => void>();
-  readonly pollTimes = new PollTimes();
   onResize?: (bytes: number) => void;
   /** The region whose copies the view lists. Undefined for the default view. */
   readonly region: string | undefined;
@@ -113,7 +111,7 @@ export abstract class SharedView<State extends object> implements PooledResource
 
   /** Reports the estimated memory of the contents. The view may be closed as a result. */
   protected resize(contentBytes: number): void {
-    this.onResize?.(VIEW_OVERHEAD_BYTES + this.pollTimes.bytes + contentBytes);
+    this.onResize?.(VIEW_OVERHEAD_BYTES + contentBytes);
   }
 
   protected notify(): void {

@@ -37,7 +37,7 @@ export class Call {
   readonly #runtime: ProxyRuntime;
   readonly #options: CallOptions;
   readonly #handler: CallHandler;
-  readonly #triedIds: string[] = [];
+  readonly #tried: Instance[] = [];
   #affinity: Affinity | undefined;
   #refusedCount = 0;
   #pick: PickHandle | undefined;
@@ -102,6 +102,10 @@ export class Call {
     this.#runtime.metrics.attempts.inc({ service: this.service.discovery.service, result });
   }
 
+  markResponded(): void {
+    this.#pick?.markResponded();
+  }
+
   classifyAbort(waitedMs?: number): CallResult {
     return this.#pick?.classifyAbort(waitedMs) ?? 'cancelled';
   }
@@ -111,7 +115,7 @@ export class Call {
     const isLocalFailure = findResourceLimitHint(cause) !== undefined;
     this.report(isLocalFailure ? 'cancelled' : 'error');
     if (outcome === 'unsent') this.#refusedCount++;
-    const attempts = { made: this.#triedIds.length, refused: this.#refusedCount };
+    const attempts = { made: this.#tried.length, refused: this.#refusedCount };
     const message = `${this.service.discovery.service}, instance ${this.instance!.id}: ${cause.message}`;
     const error = new ProxyError(cause.reason, message);
     if (
@@ -135,7 +139,7 @@ export class Call {
     if (this.#hasEnded) return;
     const { service } = this.service.discovery;
     const { selection, connectOnly } = this.#options;
-    const tried = this.#triedIds;
+    const tried = this.#tried;
     const attempt = tried.length + 1;
     try {
       this.#affinity ??= this.#handler.prepare?.(this.service);
@@ -143,19 +147,21 @@ export class Call {
         key: this.#affinity?.key,
         prefer: this.#affinity?.prefer,
         role: selection?.role,
-        exclude: tried,
         attempt,
         repeated,
         connectOnly,
       };
-      this.#pick = this.service.discovery.acquire(options);
+      const pick = this.service.discovery.acquireOrWait(options, tried);
+      if (pick instanceof Promise)
+        return void pick.then(() => this.#startAttempt(false, previousError));
+      this.#pick = pick;
     } catch (error) {
       // The previous attempt's error is more useful than "no instance left".
       return this.#fail(previousError ?? toProxyError(error));
     }
     if (attempt > 1) this.#runtime.metrics.retries.inc({ service });
     this.instance = this.#pick.instance;
-    tried.push(this.instance.id);
+    tried.push(this.instance);
     this.#handler.onPick(this.instance);
   }
 

@@ -344,7 +344,8 @@ export class Exchange implements CallHandler {
     }
     // Some servers, such as uvicorn, close the connection after an exception without announcing it.
     if (status >= 500) upstream.shouldKeepAlive = false;
-    this.#upstreamResponse = source.on('resume', this.#wait.restart);
+    this.#upstreamResponse = source;
+    this.#call?.markResponded();
     this.#wait.onHeaders(classifyHttpStatus(status), source.headers);
     // The first chunk of a body may come much later than its headers.
     process.nextTick(() => {
@@ -357,7 +358,8 @@ export class Exchange implements CallHandler {
       if (source.complete && source.readableLength === 0) lastChunk = chunk;
       if (lastChunk !== undefined || response.write(chunk)) return;
       source.pause();
-      if (response.listenerCount('drain') === 0) response.on('drain', () => source.resume());
+      this.#wait.pause();
+      if (response.listenerCount('drain') === 0) response.on('drain', () => this.#resumeResponse());
     });
     source.on('end', () => {
       if (this.#upstream !== upstream) return;
@@ -370,8 +372,15 @@ export class Exchange implements CallHandler {
     source.on('error', () => this.#failIncomplete(upstream));
   }
 
+  #resumeResponse(): void {
+    this.#wait.resume();
+    this.#upstreamResponse!.resume();
+  }
+
   #failIncomplete(upstream: ClientRequest): void {
     if (this.#upstream !== upstream) return;
+    const result = this.#wait.classifyBreak();
+    if (result !== 'error') this.#call?.report(result, this.#latencyMs);
     this.#failAttempt(new ProxyError('bad_response', 'the response is incomplete'), 'final');
   }
 

@@ -77,7 +77,9 @@ export class FixedPorts {
     const { service, select, protocol, listen } = port.config;
     const selection = new Selection(select);
     port.listener.activate({ protocol, route: { service, selection } });
-    port.subscription = port.service.discovery.subscribe(({ instances }) => {
+    port.subscription = port.service.discovery.subscribe(({ instances, state }) => {
+      // After a denial the list is unknown, which does not mean that the primary has changed.
+      if (state === 'PENDING') return;
       selection.update(instances);
       const count = port.listener.closeDeselected();
       if (count === 0) return;

@@ -27,7 +27,11 @@ interface Timer {
 
 interface RunningCheck {
   readonly probe: Probe | CommandProbe | undefined;
-  readonly controller: AbortController;
+  controller: AbortController;
+  /** The check as it is recorded. */
+  current: HealthCheck;
+  /** It outlasts a recheck, which restarts the schedule. */
+  streak?: ResultStreak | undefined;
   ttl?: Timer | undefined;
   deregistration?: Timer | undefined;
 }
@@ -35,6 +39,8 @@ interface RunningCheck {
 export class InstanceChecks {
   readonly #deps: InstanceChecksDeps;
   readonly #running = new Map<string, RunningCheck>();
+  /** The revision of the last recheck, which all results carry. */
+  #recheckRevision: number | undefined;
 
   constructor(deps: InstanceChecksDeps) {
     this.#deps = deps;
@@ -43,13 +49,15 @@ export class InstanceChecks {
   /** Starts and stops checks. One whose definition is unchanged keeps its schedule. */
   update({ extension, commands }: InstanceRecord): void {
     const { definitions, health } = extension;
+    this.#recheckRevision ??= Math.max(0, ...health.checks.map((it) => it.recheckRevision ?? 0));
     for (const id of this.#running.keys()) if (!definitions.has(id)) this.#stopCheck(id);
     for (const check of health.checks.filter(({ id }) => definitions.has(id))) {
       const { id } = check;
       const { probe: networkProbe, ttlMs, deregisterAfterMs } = definitions.get(id)!;
       const probe = commands.get(id) ?? networkProbe;
       if (!isDeepStrictEqual(this.#running.get(id)?.probe, probe)) this.#stopCheck(id);
-      const running = this.#running.get(id) ?? this.#startCheck(id, probe);
+      const running = this.#running.get(id) ?? this.#startCheck(check, probe);
+      running.current = check;
       if (probe === undefined && running.ttl?.ms !== ttlMs) this.#startTtl(id, running, ttlMs);
       this.#updateDeregistration(check, running, deregisterAfterMs);
     }
@@ -61,14 +69,24 @@ export class InstanceChecks {
     if (running?.ttl !== undefined) this.#startTtl(checkId, running, running.ttl.ms);
   }
 
+  /** Runs every probe now. A run in progress is abandoned, because it has begun too early. */
+  recheck(revision: number): void {
+    this.#recheckRevision = revision;
+    for (const running of this.#running.values()) {
+      running.controller.abort();
+      running.controller = new AbortController();
+      void this.#runProbe(running);
+    }
+  }
+
   stop(): void {
     for (const id of this.#running.keys()) this.#stopCheck(id);
   }
 
-  #startCheck(id: string, probe: RunningCheck['probe']): RunningCheck {
-    const running = { probe, controller: new AbortController() };
-    this.#running.set(id, running);
-    if (probe !== undefined) void this.#runProbe(id, probe, running.controller.signal);
+  #startCheck(current: HealthCheck, probe: RunningCheck['probe']): RunningCheck {
+    const running = { probe, current, controller: new AbortController() };
+    this.#running.set(current.id, running);
+    void this.#runProbe(running);
     return running;
   }
 
@@ -83,15 +101,26 @@ export class InstanceChecks {
     running.deregistration = undefined;
   }
 
-  #runProbe(id: string, probe: Probe | CommandProbe, signal: AbortSignal): Promise<void> {
-    const streak = new ResultStreak(probe);
+  async #runProbe(running: RunningCheck): Promise<void> {
+    const { probe } = running;
+    if (probe === undefined) return;
+    const { id } = running.current;
+    const { signal } = running.controller;
+    const recheckRevision = this.#recheckRevision!;
+    const streak = running.streak ?? new ResultStreak(probe);
+    running.streak = streak;
     let couldRun = true;
     const run = async (): Promise<void> => {
       try {
         const check = await this.#deps.loadCheck(probe);
         const result = await runCheck(check, probe.timeoutMs, signal, this.#deps.checkTimers);
         couldRun = true;
-        if (streak.record(result)) await this.#deps.onResult(id, result, () => !signal.aborted);
+        // One result confirms or ends a good status that no run has shown since the last recheck.
+        const { current } = running;
+        const isUnconfirmed =
+          current.status !== 'critical' && current.recheckRevision !== recheckRevision;
+        if (streak.record(result) || isUnconfirmed)
+          await this.#deps.onResult(id, { ...result, recheckRevision }, () => !signal.aborted);
       } catch (error) {
         if (couldRun && !signal.aborted) this.#deps.onSkipped(id, error as Error);
         couldRun = false;

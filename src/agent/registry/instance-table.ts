@@ -295,6 +295,7 @@ export class InstanceTable {
   /** Handles the errors of a registration, and its end if another client causes that. */
   async #watchRegistration(entry: Entry): Promise<void> {
     entry.registration = await entry.pendingRegistration;
+    entry.registration?.onRecheck((revision) => entry.checks.recheck(revision));
     for await (const { state, error } of entry.registration?.states() ?? []) {
       this.#applyRefusedHostChecks(entry);
       if (state === 'REPLACED' || state === 'REGISTERED')
@@ -314,7 +315,7 @@ export class InstanceTable {
   }
 
   /** A session instance has one maintenance mode. That of the host takes precedence. */
-  #toDesired({ spec, extension }: InstanceRecord): DesiredInstance {
+  #toDesired({ spec, extension, commands }: InstanceRecord): DesiredInstance {
     return {
       ...pickRegistrationFields(spec),
       port: spec.port,
@@ -323,7 +324,11 @@ export class InstanceTable {
       // Even a server on another machine leaves the catalog when this host goes down.
       host: this.#deps.context.settings.host,
       checks: extension.health.checks.map((check) => {
-        return { id: check.id, kind: check.kind, ...pickResult(check) };
+        const { id, kind } = check;
+        const isRun = commands.has(id) || extension.definitions.get(id)?.probe !== undefined;
+        // A check that has become a TTL check keeps its result, but the agent cannot repeat it.
+        const recheckRevision = isRun ? (check.recheckRevision ?? 0) : undefined;
+        return { id, kind, ...pickResult(check), recheckRevision };
       }),
       protocolData: extension.protocolData,
       registeredAt: spec.registeredAt,

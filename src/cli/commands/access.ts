@@ -26,8 +26,9 @@ import { isRollcallError } from '../../common/model/errors.js';
 import { JWKS_FETCH_MS_MAX } from '../../common/model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
 import { wallMs } from '../command-deps.js';
-import { type Command, type Flags, resolveNamespace } from '../command-helpers.js';
+import { type Command, type Flags, openClient, resolveNamespace } from '../command-helpers.js';
 import { CAUSES, EXIT, Exit, Failure, rethrowWithHint, UsageError } from '../errors.js';
+import { warnOfUnauthenticatedRules } from '../hints/unauthenticated-rules.js';
 import { warnOfUnknownIssuer } from '../hints/unknown-issuer.js';
 import { REASON_HELP } from '../instance-actions.js';
 import { toIsoTime } from '../json-output.js';
@@ -284,6 +285,7 @@ export async function runMode(
     output = 'table',
     ...flags
   }: ChangeFlags & { readonly allowUnauthenticatedPeers?: true; readonly output?: Output },
+  command: Command,
 ): Promise<void> {
   const { access } = client.admin;
   if (newMode === 'enforce') await previewDeregistrations(client, { kind: 'mode', mode: newMode });
@@ -293,6 +295,9 @@ export async function runMode(
   await printResult({ mode: currentMode }, output, [
     `${currentMode}: ${MODE_DESCRIPTIONS[currentMode]}`,
   ]);
+  // Only now can no unauthenticated client add another rule.
+  if (newMode === 'enforce')
+    await warnOfUnauthenticatedRules(client, (namespace) => openClient(command, namespace));
 }
 
 async function removeRole(client: Client, name: string, flags: ChangeFlags): Promise<void> {

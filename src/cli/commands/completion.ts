@@ -65,7 +65,11 @@ async function complete(program: Command, words: readonly string[]): Promise<voi
 async function fetchLiveCandidates(completion: Completion): Promise<readonly Candidate[]> {
   try {
     const { connect } = await import('../../client/index.js');
-    const client = connect(completion.endpoints, { failFast: true, timeoutMs: LOOKUP_TIMEOUT_MS });
+    const client = connect(completion.endpoints, {
+      failFast: true,
+      inspectOnly: true,
+      timeoutMs: LOOKUP_TIMEOUT_MS,
+    });
     return await Promise.race([lookUpLiveNames(client, completion), sleep(LOOKUP_TIMEOUT_MS, [])]);
   } catch {
     // Completion must not print errors. The next real command will report the failure.

@@ -1,30 +1,24 @@
 /**
- * The `rollcall deregister`, `drain` and `undrain` commands. `deregister SERVICE/ID` removes an
- * instance from the catalog, and with `--for` also blocks its ID. `--suspects SERVICE` removes all
- * of a service's suspects. The server processes are not affected.
+ * `rollcall deregister SERVICE/ID` removes an instance from the catalog, and with `--for` also blocks
+ * its ID. `--suspects SERVICE` removes all of a service's suspects. The server processes are not
+ * affected.
  */
 
 import { InvalidArgumentError } from 'commander';
 import { auditInfo } from '../../client/admin/audit-actor.js';
-import type { Client, OverrideView } from '../../client/index.js';
+import type { Client } from '../../client/index.js';
 import { count, describeUntil } from '../../common/format/units.js';
-import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
 import { validateName } from '../../common/model/path.js';
 import { LOCAL_ONLY } from '../../common/model/regions.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure, UsageError } from '../errors.js';
-import { warnAboutDubboProviders } from '../hints/dubbo-providers.js';
 import { checkServiceExists } from '../hints/not-found.js';
-import { type DrainFlags, drainHost, undrainHost } from '../host-drain.js';
 import {
-  checkForce,
   checkInstancesKnown,
   checkReason,
   computeImpact,
-  describeAuthor,
   describeImpact,
-  explainCapacityRejection,
   getOverrideExpiry,
   type InstanceAction,
   isRegistered,
@@ -35,7 +29,6 @@ import {
   type InstanceName,
   parseDurationOrForever,
   parseInstanceName,
-  parseInstanceNames,
 } from '../option-parsers.js';
 import { printText } from '../output.js';
 
@@ -176,139 +169,4 @@ function prepareBlock(client: Client, options: DeregisterOptions): InstanceOpera
     resultText: `deregistered; its ID is blocked ${describeUntil(until, now)}`,
     perform: ({ service, id }) => client.admin.block(service, id, { reason, until }),
   };
-}
-
-type HostOptions = Flags & { readonly host?: string };
-type DrainOptions = HostOptions & DrainFlags;
-
-export function addDrain(program: Command): void {
-  program
-    .child('drain', 'mark instances as DRAINING: callers stop using them')
-    .argument('[service/id...]', 'the instances to drain', parseInstanceNames)
-    .option(
-      '--host <name>',
-      'drain the present and later instances of a host, and wait for callers',
-    )
-    .option('--reason <text>', 'required; shown by `rollcall events audit` and `rollcall why`')
-    .option(
-      '--for <duration>',
-      'expires after this long; default: never, until `undrain`',
-      parseDurationOrForever,
-    )
-    .option('--force', "drain a service's last capacity or an unknown host, or shorten a drain")
-    .dryRun()
-    .quickAction(runDrain)
-    .examples([
-      ['web/a --dry-run', 'preview the remaining instances and affected subscribers'],
-      ['web/a --reason "new disk" --for 10m', 'expires after 10 minutes'],
-      ['web/a web/b --reason "rack 4"', 'until `rollcall undrain web/a web/b`'],
-      ['--host node7 --reason "reboot"', 'until `rollcall undrain --host node7`'],
-    ]);
-}
-
-async function runDrain(
-  client: Client,
-  names: readonly InstanceName[],
-  options: DrainOptions,
-): Promise<void> {
-  checkSelection(names, options);
-  checkReason(options);
-  const { host, reason, force } = options;
-  if (host !== undefined) return drainHost(client, host, options);
-  await checkInstancesKnown(client, names);
-  const impacts = await computeImpact(client, names);
-  checkForce(impacts, options);
-  const now = wallMs();
-  const until = getOverrideExpiry(options.for, now);
-  await runInstanceAction(client, {
-    names,
-    resultText: `drained ${describeUntil(until, now)}`,
-    dryRun: options.dryRun === true,
-    impacts,
-    perform: ({ service, id }) =>
-      client.admin.drain(service, id, { reason, until, force }).catch(explainCapacityRejection),
-  });
-  await warnAboutDubboProviders(client, names);
-}
-
-/** Requires either instance names or `--host`. */
-function checkSelection(names: readonly InstanceName[], { host }: HostOptions): void {
-  if (names.length > 0 === (host === undefined)) return;
-  const message = host === undefined ? 'no instance was given' : '--host takes no instances';
-  throw new UsageError(message, 'specify either SERVICE/ID or --host NAME');
-}
-
-export function addUndrain(program: Command): void {
-  program
-    .child('undrain', 'undo `drain` or `deregister --for`')
-    .argument('[service/id...]', 'the instances to restore', parseInstanceNames)
-    .option('--host <name>', 'lift the drain of a host; drains of its instances stay')
-    .option('--reason <text>', 'shown by `rollcall events audit`')
-    .dryRun()
-    .quickAction(runUndrain)
-    .examples([
-      ['web/a', 'the instance returns to its self-reported state'],
-      ['web/a web/b --reason "disk replaced"', '`rollcall events audit` shows the reason'],
-      ['--host node7', 'end the drain of a host'],
-    ]);
-}
-
-async function runUndrain(
-  client: Client,
-  names: readonly InstanceName[],
-  options: HostOptions,
-): Promise<void> {
-  checkSelection(names, options);
-  const { host, reason, dryRun } = options;
-  if (host !== undefined) return undrainHost(client, host, options);
-  const removedOverrides = new Map<InstanceName, OverrideView>();
-  for (const name of names) removedOverrides.set(name, await getActiveOverride(client, name));
-  for (const name of names) {
-    await runInstanceAction(client, {
-      names: [name],
-      resultText: describeOverrideRemoval(removedOverrides.get(name)!),
-      dryRun: dryRun === true,
-      impacts: [],
-      perform: ({ service, id }) => client.admin.undrain(service, id, { reason }),
-    });
-    const drainedHost = await findDrainedHost(client, name);
-    if (drainedHost !== undefined)
-      printText(
-        `${describeInstanceName(name)} stays DRAINING, because host ${drainedHost} is drained`,
-      );
-  }
-}
-
-/** Returns the host whose drain covers a registered instance. */
-async function findDrainedHost(client: Client, name: InstanceName): Promise<string | undefined> {
-  const { instances } = await client.instances(name.service, LOCAL_ONLY);
-  return instances.find(({ id }) => id === name.id)?.annotations?.drainedHost;
-}
-
-async function getActiveOverride(client: Client, name: InstanceName): Promise<OverrideView> {
-  const overrides = await client.admin.overrides();
-  const activeOverride = overrides.find(
-    ({ service, id }) => service === name.service && id === name.id,
-  );
-  if (activeOverride !== undefined) return activeOverride;
-  const instanceName = describeInstanceName(name);
-  const host = await findDrainedHost(client, name);
-  if (host !== undefined) {
-    const hint = `undo that with \`rollcall undrain --host ${host}\``;
-    throw new Failure(`${instanceName} has no drain of its own, but host ${host} is drained`, hint);
-  }
-  const suggestion = formatDidYouMean(
-    findSimilarNames(instanceName, overrides.map(describeInstanceName)),
-  );
-  const message = `${instanceName} is not drained: nothing to undo${suggestion}`;
-  const hint = `see \`rollcall services show ${name.service}\``;
-  throw new Failure(message, hint);
-}
-
-/** Returns the message for an undone drain or block, with who had set it and why. */
-function describeOverrideRemoval(override: OverrideView): string {
-  const attribution = describeAuthor(override);
-  return override.action === 'drain'
-    ? `undrained; it was drained by ${attribution}`
-    : `may register again; its ID was blocked by ${attribution}`;
 }

@@ -77,7 +77,7 @@ export function addMemberFlags(command: Command): Command {
   return command
     .option(
       '--insecure',
-      'allow remote connections without TLS: anyone who can reach these ports has full access',
+      'allow remote connections without TLS, and bootstrap without access control: anyone who can reach these ports has full access',
     )
     .option(
       '--initial-admin-token-file <file>',

@@ -19,6 +19,7 @@ import {
   FAIL_OPEN_FIELD,
   getExpectedCount,
   getSuspectTimeoutMs,
+  MIN_DRAIN_WAIT_FIELD,
   OFF,
   ON,
   REGION_MINIMUM_FIELD,
@@ -54,6 +55,7 @@ import type { Command, Flags } from '../command-helpers.js';
 import { UsageError } from '../errors.js';
 import { explainRegions } from '../explain-regions.js';
 import { serviceNotFoundError, warnIfUnknownService } from '../hints/not-found.js';
+import { describeDrainWait } from '../instance-actions.js';
 import { describeTags } from '../instance-event-format.js';
 import { pick, toOverrideJson, toServiceSummaryJson, withIsoTime } from '../json-output.js';
 import {
@@ -154,6 +156,8 @@ export function addServices(program: Command): void {
       if (isDataFormat(output)) return;
       for (const line of rows.flatMap(describeRejectedUpdate)) note(line);
       note(describeCounts(members));
+      if (service === undefined) return;
+      note(printable(`drain wait: ${describeDrainWait(await client.admin.service(service))}`));
     })
     .examples([
       ['web', 'clients that watch web, the most outdated first'],
@@ -182,13 +186,18 @@ function addSet(group: Command): void {
     )
     .option(
       '--minimum-healthy <percent>',
-      'also serve suspects while the healthy share of healthy and suspect instances is below this; 0: only if three timed out and none is healthy',
+      'also serve suspects while the healthy share of healthy and suspect instances is below this; 0: only if none is healthy',
       parsePercent,
     )
     .option(
       '--suspect-timeout <duration>',
       `keep a timed-out instance as a suspect for this long; 0 disables suspects; default: ${describeDuration(SUSPECT_TIMEOUT_MS_DEFAULT)}`,
       parseSuspectTimeout,
+    )
+    .option(
+      '--min-drain-wait <duration>',
+      'let a draining server wait at least this long, for callers with a cache of their own; 0 unsets it',
+      parseDurationOption,
     )
     .option(
       '--require-rollout [tag=value|off]',
@@ -226,6 +235,7 @@ function addSet(group: Command): void {
     .examples([
       ['web --minimum-healthy 50%', 'serve suspects while fewer than half are healthy'],
       ['web --suspect-timeout 0', 'never serve an instance that timed out'],
+      ['web --min-drain-wait 40s', "outlast the cache of Spring's load balancer"],
       ['web --fail-open on', 'keep serving when a shared database makes all checks fail'],
       ['web --require-rollout', 'a new version gets no traffic until `rollcall rollout start`'],
       ['web --expect 10', 'with nine UP, `rollcall status` reports one as missing'],
@@ -245,6 +255,7 @@ async function runSet(client: api.Client, service: string, options: SetOptions):
     expect,
     field,
     unset,
+    options.minDrainWait,
     options.requireRollout,
     options.regions,
     options.regionMinimum,
@@ -252,7 +263,7 @@ async function runSet(client: api.Client, service: string, options: SetOptions):
   if (flags.every((flag) => flag === undefined)) {
     throw new UsageError(
       'nothing to set',
-      'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --fail-open, --require-rollout, --expect, --regions, --region-minimum, --field or --unset',
+      'specify a setting: --policy, --minimum-healthy, --suspect-timeout, --min-drain-wait, --fail-open, --require-rollout, --expect, --regions, --region-minimum, --field or --unset',
     );
   }
   if (options.ifVersion !== undefined && options.requireRollout !== undefined)
@@ -401,6 +412,7 @@ function toOverviewJson({ details, instances, overrides, departures }: ServiceOv
     states: Object.fromEntries(countByState(instances)),
     versions: summarizeVersions(instances, release),
     subscribers,
+    ...pick(details, 'drainWaitMs', 'drainWaitCause'),
     revision,
     overrides: overrides.map(toOverrideJson),
     departures: departures.map(withIsoTime),
@@ -420,6 +432,7 @@ function printOverview(
     ['service', service],
     ['instances', describeInstances(instances)],
     ['subscribers', String(subscribers)],
+    ['drain wait', describeDrainWait(details)],
     ['settings', settingsVersion],
     ['policy', describePolicy(policy)],
     ['minimum healthy', describeMinimum(minimumHealthy)],
@@ -499,6 +512,8 @@ interface SettingsFlags {
   readonly minimumHealthy?: number;
   /** How long a timed-out instance is kept as a suspect, in milliseconds. 0 removes it at once. */
   readonly suspectTimeout?: number;
+  /** In milliseconds. 0 removes the setting. */
+  readonly minDrainWait?: number;
   readonly failOpen?: string;
   /** The approved version, `off`, or true if the flag has no value. */
   readonly requireRollout?: string | true;
@@ -516,6 +531,8 @@ export function applySettingsFlags(currentSettings: Settings, flags: SettingsFla
   for (const key of flags.unset ?? []) delete fields[key];
   if (flags.expect === 0) delete fields[EXPECTED_FIELD];
   else if (flags.expect !== undefined) fields[EXPECTED_FIELD] = String(flags.expect);
+  if (flags.minDrainWait === 0) delete fields[MIN_DRAIN_WAIT_FIELD];
+  else if (flags.minDrainWait) fields[MIN_DRAIN_WAIT_FIELD] = String(flags.minDrainWait);
   if (flags.regions === '')
     for (const name of [REGIONS_FIELD, REGION_MINIMUM_FIELD]) delete fields[name];
   else if (flags.regions !== undefined) fields[REGIONS_FIELD] = flags.regions;
@@ -541,6 +558,7 @@ export function formatUndoCommand(service: string, flags: SettingsFlags): string
     ...(policy ? ['--policy ""'] : []),
     ...(minimumHealthy ? ['--minimum-healthy 0'] : []),
     ...(suspectTimeout === undefined ? [] : [`--unset ${SUSPECT_TIMEOUT_FIELD}`]),
+    ...(flags.minDrainWait ? ['--min-drain-wait 0'] : []),
     ...(failOpen === ON ? [`--fail-open ${OFF}`] : []),
     ...((flags.requireRollout ?? OFF) === OFF ? [] : [`--require-rollout ${OFF}`]),
     ...(flags.regions ? ['--regions ""'] : []),

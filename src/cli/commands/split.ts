@@ -74,7 +74,7 @@ async function runSplit(
   // At 0% and 100%, callers get the instances of only one version.
   const { split } = release;
   if (split !== undefined && split.weight > 0 && split.weight < 100)
-    await warnOfUnweightedCallers(client, service, { instances, split });
+    await warnOfUnweightedCallers(client, service);
   if (isDataFormat(flags.output)) return printObject(toSplitJson(updatedSnapshot), flags.output);
   if (flags.dryRun) printText('dry run, nothing was changed; the result would be:');
   for (const line of describeSplit(updatedSnapshot)) printText(line);

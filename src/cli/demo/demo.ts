@@ -20,6 +20,7 @@ import { systemTime } from '../../common/lib/time/system-clock.js';
 import { isHealthy } from '../../common/model/instance.js';
 import type { RolloutStatus } from '../../common/model/rollout.js';
 import { fetchDirectly } from '../../common/security/direct-fetch.js';
+import { SILENT_LOGGER } from '../command-deps.js';
 import { watchRollout } from '../commands/rollout/progress.js';
 import { waitForAbort } from '../exec/signals.js';
 import {
@@ -68,7 +69,10 @@ export async function runDemo(options: DemoOptions): Promise<void> {
     await withLocalCluster(cluster, stopController.signal, async (localRun) => {
       screen.print(formatReadyLine(localRun));
       screen.print(formatUiLine(localRun));
-      const client = connect(localRun.cluster.endpoints.split(','), { tls: false });
+      const client = connect(localRun.cluster.endpoints.split(','), {
+        tls: false,
+        logger: SILENT_LOGGER,
+      });
       const scenario = new DemoScenario(localRun, screen, client);
       const keys = readKeys(process.stdin, (key) => {
         if (key === 'k') void scenario.killLeader();

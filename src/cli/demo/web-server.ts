@@ -3,11 +3,13 @@
  * finishes its requests, deregisters and exits. Arguments: endpoints, ID and version. Version 8
  * deliberately fails one request in five.
  */
+
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../client/index.js';
+import { SILENT_LOGGER } from '../command-deps.js';
 import { IS_WINDOWS } from '../windows.js';
 import { clockMs, type ServerStep } from './server-lifecycle-message.js';
 
@@ -29,7 +31,7 @@ server.listen(0, '127.0.0.1');
 await once(server, 'listening');
 const { port } = server.address() as AddressInfo;
 
-const client = connect(endpoints.split(','), { tls: false });
+const client = connect(endpoints.split(','), { tls: false, logger: SILENT_LOGGER });
 const target = { port, address: '127.0.0.1', protocol: 'http' };
 const pendingRegistration = client.register('web', target, {
   id,

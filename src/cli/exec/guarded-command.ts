@@ -139,6 +139,18 @@ function signalOnWindows(child: ChildProcess, name: NodeJS.Signals): void {
   if (status !== 0) child.kill('SIGKILL');
 }
 
+/**
+ * Runs a command in this process's session, so that it can prompt at the terminal, as sudo and ssh
+ * do. It may outlive this process. Resolves like `GuardedCommand.exited`.
+ */
+export function runInForeground([program, ...args]: readonly string[]): Promise<number> {
+  try {
+    return waitForExit(crossSpawn(program!, args, { stdio: 'inherit' }), program!);
+  } catch (error) {
+    return Promise.resolve(reportStartError(program!, error as Error));
+  }
+}
+
 function waitForExit(child: ChildProcess, program: string): Promise<number> {
   return new Promise((resolve) => {
     child.once('error', (error) => resolve(reportStartError(program, error)));

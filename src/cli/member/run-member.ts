@@ -18,6 +18,7 @@ import { type RemoteTarget, startImporter } from '../../server/regions/importer.
 import { EXIT, Exit, UsageError } from '../errors.js';
 import { onSignals, terminationSignals, waitForAbort } from '../exec/signals.js';
 import { printFailure, printLine } from '../output.js';
+import { warnAboutAccess } from './access-warnings.js';
 import { readInitialAdminHash } from './config/initial-admin-token.js';
 import { readSettings, type ServeFlags } from './config/merge-sources.js';
 import { loadPeerAuth } from './config/peer-auth.js';
@@ -66,6 +67,7 @@ export async function runMember(flags: ServeFlags): Promise<void> {
       'acknowledged writes may not survive a power failure on this operating system: run production members on Linux',
     );
   const member = await start(options, logger, stopSignal);
+  warnAboutAccess(member, options, logger);
   await serveUntilStopped(member, options, logger, stopSignal);
 }
 

@@ -13,7 +13,6 @@ import type { AdminRpc } from './admin-rpc.js';
 type HostMethod = 'hosts' | 'host' | 'drainHost' | 'undrainHost' | 'removeHost' | 'previewDrain';
 
 export function createHostMethods(rpc: AdminRpc): Pick<api.Admin, HostMethod> {
-  const { Catalog } = services;
   return {
     async hosts(options = {}) {
       checkOptions('hosts', options);
@@ -29,22 +28,23 @@ export function createHostMethods(rpc: AdminRpc): Pick<api.Admin, HostMethod> {
     async drainHost(host, options = {}) {
       checkOptions('admin drain', options);
       const { until, force } = options;
-      return (await rpc.write(Catalog.DrainHost, { host, until, force }, options)).revision;
+      return (await rpc.write(services.Catalog.DrainHost, { host, until, force }, options))
+        .revision;
     },
     async undrainHost(host, options = {}) {
       checkOptions('admin write', options);
-      return (await rpc.write(Catalog.UndrainHost, { host }, options)).revision;
+      return (await rpc.write(services.Catalog.UndrainHost, { host }, options)).revision;
     },
     async removeHost(host, options = {}) {
       checkOptions('admin write', options);
-      return (await rpc.write(Catalog.RemoveHost, { host }, options, 'once')).revision;
+      return (await rpc.write(services.Catalog.RemoveHost, { host }, options, 'once')).revision;
     },
     async previewDrain(target, options = {}) {
       checkObject('target', target);
       checkOptions('drain target', target);
       checkOptions('admin read', options);
       const request = { ...target, ...rpc.readOptions(options) };
-      const { host, impacts } = await rpc.read(Catalog.PreviewDrain, request, options);
+      const { host, impacts } = await rpc.read(services.Catalog.PreviewDrain, request, options);
       return { host, impacts };
     },
   };

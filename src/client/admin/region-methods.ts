@@ -10,12 +10,11 @@ import type { AdminRpc } from './admin-rpc.js';
 export function createRegionMethods(
   rpc: AdminRpc,
 ): Pick<api.Admin, 'regions' | 'addRegion' | 'removeRegion'> {
-  const { Catalog } = services;
   return {
     async regions(options = {}) {
       checkOptions('admin read', options);
       const { local, clusterId, time, links } = await rpc.read(
-        Catalog.Regions,
+        services.Catalog.Regions,
         rpc.readOptions(options),
         options,
       );
@@ -29,11 +28,11 @@ export function createRegionMethods(
         Array.isArray(endpoints) && endpoints.every((text) => typeof text === 'string');
       check('endpoints', isList, 'an array of HOST:PORT');
       const request = { region, endpoints: endpoints.map(normalizeEndpoint), services: names };
-      return (await rpc.write(Catalog.AddRegion, request, callOptions)).revision;
+      return (await rpc.write(services.Catalog.AddRegion, request, callOptions)).revision;
     },
     async removeRegion(region, options = {}) {
       checkOptions('admin write', options);
-      return (await rpc.write(Catalog.RemoveRegion, { region }, options, 'once')).revision;
+      return (await rpc.write(services.Catalog.RemoveRegion, { region }, options, 'once')).revision;
     },
   };
 }

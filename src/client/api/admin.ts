@@ -87,6 +87,11 @@ export interface ServiceDetails {
   readonly revision: RevisionNumber;
   /** Milliseconds until all callers, including those that poll, know that an instance is draining. */
   readonly drainWaitMs: number;
+  /**
+   * The slowest reader or the setting that determines `drainWaitMs`. Empty if the wait is the minimum,
+   * or if the client may not operate the service.
+   */
+  readonly drainWaitCause: string;
   readonly settings: StoredSettings;
   readonly release: ReleaseView;
   /** Number of clients that watch the service, summed over all members that responded. */

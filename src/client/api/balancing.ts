@@ -7,7 +7,7 @@ export type { PolicyName } from '../../common/model/settings.js';
 
 /**
  * Outlier detection options, which temporarily eject failing instances from load balancing. The
- * algorithm and defaults are Envoy's.
+ * algorithm and defaults are Envoy's, except that errors which all instances share eject none.
  */
 export interface EjectionOptions {
   /**

@@ -70,6 +70,11 @@ export interface CheckUpdate {
   readonly timedOut?: boolean | undefined;
   /** True if it is critical because a connection was refused, or a host name is unknown. */
   readonly connectFailed?: boolean | undefined;
+  /**
+   * Announces that the check is repeated for each call of `onRecheck`. See `CheckResult`.
+   * @internal
+   */
+  readonly recheckRevision?: number | undefined;
 }
 
 /** Options for `Client.register`. The address and port are usually taken from the server. */
@@ -302,6 +307,11 @@ export interface Registration extends AsyncDisposable {
    * @internal
    */
   closeAsLost(failure: string): Promise<void>;
+  /**
+   * Calls the listener whenever the cluster waits for a new run of the checks, also if it does now.
+   * @internal
+   */
+  onRecheck(listener: (revision: number) => void): void;
   /** Returns a plain-data snapshot of the registration, for logs and tests. */
   describe(): RegistrationDescription;
 }
@@ -475,6 +485,12 @@ export interface PickHandle extends Disposable {
    * `waitedMs` defaults to the time since `acquire`.
    */
   classifyAbort(waitedMs?: number): CallResult;
+  /**
+   * Notes that the response headers have arrived. The request stays in flight for the policy, but no
+   * longer counts toward the limits.
+   * @internal
+   */
+  markResponded(): void;
 }
 
 /** Describes a call attempt that completed or found no usable instance. */
@@ -508,7 +524,7 @@ export interface RunOptions<T = unknown> extends PickOptions {
   readonly attemptTimeoutMs?: number | undefined;
   /**
    * If true, the request is safe to repeat, so any failure is retried on another instance.
-   * Otherwise only refused connections are retried.
+   * Otherwise a call is retried only if it could not connect to its instance, and sent it nothing.
    */
   readonly idempotent?: boolean | undefined;
   /**
@@ -519,8 +535,9 @@ export interface RunOptions<T = unknown> extends PickOptions {
   readonly isFailure?: ((error: unknown) => boolean) | undefined;
   /**
    * Returns whether a returned value counts as a failure of the instance. By default it does if it
-   * has a numeric `status` or `statusCode` of 500 or above. The value is returned either way and
-   * the call is not retried; throw to retry.
+   * has a numeric `status` or `statusCode` of 500 or above, or if the instance has responded so to
+   * an HTTP request of the function. The value is returned either way and the call is not retried;
+   * throw to retry.
    */
   readonly isFailureResponse?: ((response: T) => boolean) | undefined;
 }
@@ -553,6 +570,11 @@ export interface Discovery extends AsyncIterable<InstanceSet>, AsyncDisposable {
    */
   readonly ageMs: number;
   /**
+   * While the cluster refuses to update the list, a sentence for the errors of failed calls.
+   * @internal
+   */
+  readonly denialHint?: string | undefined;
+  /**
    * Resolves once the instance list is loaded and at least `min` instances (default: 1) are UP.
    * Suspect (timed-out) instances do not count, although they may be picked. Use `min: 0` to wait
    * only for the list.
@@ -569,6 +591,22 @@ export interface Discovery extends AsyncIterable<InstanceSet>, AsyncDisposable {
    * their limits or blocked by circuit breakers, or if the retry budget is exhausted.
    */
   acquire(options?: AcquireOptions): PickHandle;
+  /**
+   * Acquires an instance that the call has not `tried`. If the call would otherwise fail on an
+   * overdue list, it returns `waitForList()` instead, after which the caller picks again.
+   * @internal
+   */
+  acquireOrWait(options: AcquireOptions, tried: readonly Instance[]): PickHandle | Promise<void>;
+  /**
+   * Returns a brief wait for a current list, or undefined if the list is current or the wait is over.
+   * @internal
+   */
+  waitForList(): Promise<void> | undefined;
+  /**
+   * Reports a call that has failed without an attempt, because it found no instance.
+   * @internal
+   */
+  reportNoInstance(connectOnly?: boolean): void;
   /**
    * Excludes an instance from picks until the returned handle is disposed. Use it if you manage
    * your own connections and cannot connect to the instance. The instance may still be picked if

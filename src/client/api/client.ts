@@ -55,6 +55,11 @@ export interface ClientOptions {
    * deadline. A sole endpoint may be a load balancer, and gets five attempts. Default: false.
    */
   readonly failFast?: boolean | undefined;
+  /**
+   * If true, this client calls none of the instances that `instances` returns, like a dashboard.
+   * Otherwise draining servers wait for its next read. Default: false.
+   */
+  readonly inspectOnly?: boolean | undefined;
   /** Name of this client in `rollcall sessions`. Default `<program> pid <pid> on <host>`. */
   readonly label?: string | undefined;
   /**
@@ -97,7 +102,10 @@ export interface ClientOptions {
    * a separate directory for each cluster. Default: no disk cache.
    */
   readonly cacheDir?: string | undefined;
-  /** Logger for errors and warnings from background activity. Default: no logging. */
+  /**
+   * Logger for background activity. Default: one process warning for each condition that needs
+   * action.
+   */
   readonly logger?: ClientLogger | undefined;
   /** Closes the client when aborted. */
   readonly signal?: AbortSignal | undefined;
@@ -156,7 +164,7 @@ export interface TlsOptions {
   readonly serverName?: string | undefined;
 }
 
-/** Structured logger used by the SDK. Without a logger, the SDK logs nothing. */
+/** Structured logger used by the SDK. */
 export interface ClientLogger {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;

@@ -5,6 +5,7 @@ import type { AgentReport } from '../../common/model/agent-problems.js';
 import type { ServiceReport } from '../../common/model/call-stats.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import type { TreeNode } from '../../common/model/node.js';
+import type { Lag } from '../../common/model/reader-lag.js';
 import type { ObservableValue } from '../core/observable.js';
 import type { InstanceListCache } from '../discovery/disk-cache.js';
 import type { RegisterOptions } from './catalog.js';
@@ -77,11 +78,8 @@ export interface InternalClient extends Client {
   readonly diskCache: InstanceListCache | undefined;
   /** Returns the services that have instances in the disk cache, without contacting the cluster. */
   cachedServices(): Promise<readonly string[]>;
-  /**
-   * Reports that a client of this process has polled a service, `intervalMs` after its previous
-   * poll, so that draining instances wait for it. An empty name stands for all services.
-   */
-  reportPoll(service: string, intervalMs: number): void;
+  /** Reports a reader behind this client, so that draining instances wait for it. */
+  reportLag(lag: Lag): void;
   /**
    * Reports the untimed calls of a client of this process as its own. Returns false if too much is
    * waiting to be reported.

@@ -14,6 +14,8 @@ export class Load {
   readonly latency = new PeakEwma();
   /** Number of in-flight requests. */
   active = 0;
+  /** Number of the in-flight requests whose response has begun. The limits omit them. */
+  responding = 0;
   /** Set if the last call failed. */
   failurePenalty: FailurePenalty | undefined;
   /**

@@ -26,21 +26,45 @@ function applyFailurePenalty({ instance, load }: WeightedEndpoint, now: () => nu
   return load.failurePenalty?.tryApply(instance, now()) ? 1 : 0;
 }
 
+/** A ratio of latencies that equal servers rarely reach by chance. */
+const SLOWER_FACTOR = 4;
+
+/** Compares the latencies as of their last samples, which needs no clock. */
+function isMuchSlower({ latency }: Load, other: Load): boolean {
+  return latency.valueAt(-Infinity) > SLOWER_FACTOR * other.latency.valueAt(-Infinity);
+}
+
 function createP2cPicker(sampler: WeightedSampler, now: () => number): Picker {
   const { endpoints } = sampler;
   const countRequests = (index: number): number =>
     endpoints[index]!.load.active + applyFailurePenalty(endpoints[index]!, now);
   /**
    * Samples two endpoints by weight and returns the index of the less loaded one. If the first has
-   * no requests in flight, it wins immediately. If the same endpoint is sampled twice, it is
-   * compared with another one chosen uniformly, so that a hung instance cannot win by default; that
-   * other endpoint's load is scaled up if its weight is lower.
+   * no requests in flight, it wins immediately, so a caller whose calls do not overlap spreads them
+   * as evenly as round robin.
    */
   const choose = (exclusion: Exclusion | undefined): number => {
-    const firstIndex = sampler.sample(exclusion);
+    const firstIndex = sampler.sampleInRounds(exclusion);
     const firstCount = firstIndex < 0 ? 0 : countRequests(firstIndex);
     if (firstCount <= 0) return firstIndex;
-    const secondIndex = sampler.sample(exclusion);
+    const { load } = endpoints[firstIndex]!;
+    const secondIndex = sampler.sampleInRounds(exclusion);
+    const index = compare(firstIndex, firstCount, secondIndex, exclusion);
+    const winner = endpoints[index]!.load;
+    if (load.active > 0 && winner.active === 0 && isMuchSlower(load, winner))
+      sampler.skip(firstIndex);
+    return index;
+  };
+  /**
+   * If the same endpoint is sampled twice, it is compared with another one chosen uniformly, so that
+   * a hung instance cannot win by default. That one's load is scaled up if its weight is lower.
+   */
+  const compare = (
+    firstIndex: number,
+    firstCount: number,
+    secondIndex: number,
+    exclusion?: Exclusion,
+  ): number => {
     if (secondIndex !== firstIndex)
       return countRequests(secondIndex) * sampler.weightAt(firstIndex) <
         firstCount * sampler.weightAt(secondIndex)

@@ -5,6 +5,7 @@
  */
 import type { Random } from '../../common/lib/environment.js';
 import type { PickRequest, WeightedEndpoint } from './policy-interfaces.js';
+import { ShuffledRounds } from './shuffled-rounds.js';
 
 /** Resolution of the random numbers used for alias thresholds and cumulative weight searches. */
 const SCALE = 2 ** 30;
@@ -118,6 +119,7 @@ export class WeightedSampler {
   readonly #random: Random;
   /** Samples an index by weight. Undefined if there are fewer than two endpoints. */
   readonly #sampleIndex: (() => number) | undefined;
+  #rounds: ShuffledRounds | undefined;
 
   constructor(endpoints: readonly WeightedEndpoint[], random: Random) {
     const isUniform = haveEqualWeights(endpoints);
@@ -140,6 +142,20 @@ export class WeightedSampler {
   sample(exclusion?: Exclusion): number {
     if (exclusion !== undefined) return this.#sampleExcluding(exclusion);
     return this.#sampleIndex === undefined ? this.endpoints.length - 1 : this.#sampleIndex();
+  }
+
+  /** Like `sample`, but samples endpoints of equal weight in rounds, without replacement. */
+  sampleInRounds(exclusion?: Exclusion): number {
+    const { length } = this.endpoints;
+    if (exclusion !== undefined || this.#weights !== undefined || length < 2)
+      return this.sample(exclusion);
+    this.#rounds ??= new ShuffledRounds(length, this.#random);
+    return this.#rounds.next();
+  }
+
+  /** Leaves an endpoint out of its next rounds. */
+  skip(index: number): void {
+    this.#rounds?.skip(index);
   }
 
   /**

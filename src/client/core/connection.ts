@@ -31,6 +31,7 @@ import {
   unreachableError,
   withOutcome,
 } from './errors.js';
+import { AuthErrorTracker } from './log.js';
 import { Operation, type OperationMessage, type OperationPlan } from './operation.js';
 import { Outbox } from './outbox.js';
 import type { ObservedRevision } from './requests.js';
@@ -54,6 +55,11 @@ export interface ConnectionOptions extends SessionStreamDeps {
 
 const CLOSE_TIMEOUT_MS = 1_000;
 /**
+ * Watches up to this size share a frame with calls. A member accepts 64 KiB more than the largest
+ * request, which also leaves room for a frame's unwatch messages.
+ */
+const SHARED_FRAME_WATCH_BYTES_MAX = 16 * 1024;
+/**
  * Number of SEQ_GAP errors (a write's sequence number is ahead of what the cluster expects) after
  * which the client abandons its session.
  */
@@ -71,6 +77,8 @@ export class Connection {
   readonly #outbox = new Outbox();
   readonly watches: WatchSet;
   readonly #stream: SessionStream;
+  /** Logs that the cluster refuses the client, which no caller would learn of. */
+  readonly #refusals: AuthErrorTracker;
   readonly #timer: DeadlineTimer;
   readonly #keepAlive: (isNeeded: boolean) => void;
   /** Schedules a flush, so that all calls of one event-loop iteration are sent in one frame. */
@@ -106,6 +114,7 @@ export class Connection {
     const { clientState, time, session, label, entropy, log } = options;
     this.#options = options;
     this.#time = time;
+    this.#refusals = new AuthErrorTracker(log, {});
     this.seen = clientState.cluster;
     this.sessionManager = new SessionManager(session, label, entropy);
     // Nobody waits for the close of a lost session, so it does not keep the process alive.
@@ -117,8 +126,11 @@ export class Connection {
     this.#timer = new DeadlineTimer(time, (wasPaused, lateMs) => this.#onTimer(wasPaused, lateMs));
     this.#stream = new SessionStream(options, {
       onItem: (item) => this.#onItem(item),
-      onFrameDone: () =>
-        this.#outbox.hasUnsent ? onChanged() : this.#armTimer(this.#stream.activity.lastFrameAtMs),
+      onFrameDone: () => {
+        this.#refusals.clear();
+        if (this.#outbox.hasUnsent) onChanged();
+        else this.#armTimer(this.#stream.activity.lastFrameAtMs);
+      },
       onDrain: onChanged,
       onProtocolError: (error) => this.#onProtocolError(error),
       onAuthFailure: (error) => this.#onAuthFailure(error),
@@ -316,8 +328,8 @@ export class Connection {
     const canWrite =
       this.#state === 'closing' ? sessionManager.isAttached : sessionManager.canWrite;
     if (!isPaused && outbox.hasNext(canWrite)) watches.restartBeforeCalls();
-    const messages = watches.takeMessages(takeId);
-    if (isPaused || watches.hasUnsent) return messages;
+    const { messages, bytes } = watches.takeMessages(takeId);
+    if (isPaused || watches.delaysCalls || bytes > SHARED_FRAME_WATCH_BYTES_MAX) return messages;
     // The session must be attached before any ordered request. A lazy session is opened only on the
     // first write, because reads do not need one.
     if (!sessionManager.isAttached && (!sessionManager.config.isLazy || outbox.nextIsWrite)) {
@@ -455,6 +467,7 @@ export class Connection {
   }
 
   #onProtocolError(cause: RollcallError): void {
+    this.watches.onProtocolError(cause);
     const operation = this.#outbox.isolatePoisonOperation();
     if (operation === undefined) return;
     const error = poisonRequestError(operation, cause);
@@ -471,6 +484,12 @@ export class Connection {
     this.#outbox.giveUpAll((outcome) => withOutcome(error, outcome));
     this.watches.rejectUnestablished(error);
     const { config, id, mayHaveExpired } = this.sessionManager;
+    // A stream that has worked may have ended because of a single watch.
+    if (!this.#stream.hasReceivedFrame) {
+      if (this.watches.size > 0 || (!config.isLazy && id !== undefined))
+        this.#refusals.recordIfAuthError(error);
+      this.watches.onRefused(error);
+    }
     const isOverdue = mayHaveExpired.value || config.lost !== undefined;
     if (!config.isLazy && (id === undefined || isOverdue)) this.#loseSession(error);
   }
@@ -615,16 +634,21 @@ export class Connection {
     if (isInUse) this.#lastUsedAtMs = nowMs;
     this.#keepAlive(isInUse);
     const { sessionManager } = this;
-    const deadlines = [this.#outbox.nextDueMs(), this.#checkSilence(nowMs)];
-    if (this.#stream.canSend) deadlines.push(sessionManager.touchDueMs);
-    // The session's next state change must be timed exactly: once the session timeout passes, the
-    // leader may expire the session and release its locks.
-    deadlines.push(sessionManager.nextStateChangeMs(this.#checkedAtMs));
-    if (nowMs < this.#pausedUntilMs) deadlines.push(this.#pausedUntilMs);
-    if (this.#stream.isOpen && !isInUse) deadlines.push(this.#lastUsedAtMs + IDLE_TIMEOUT_MS);
-    const { staleAtMs } = this.#stream.activity;
-    if (this.#expectsBookmarks && this.#checkedAtMs < staleAtMs) deadlines.push(staleAtMs);
-    this.#timer.fireBy(Math.min(...deadlines));
+    const { canSend, isOpen, activity } = this.#stream;
+    const awaitsStaleness = this.#expectsBookmarks && this.#checkedAtMs < activity.staleAtMs;
+    this.#timer.fireBy(
+      Math.min(
+        this.#outbox.nextDueMs(),
+        this.#checkSilence(nowMs),
+        canSend ? sessionManager.touchDueMs : Infinity,
+        // The session's next state change must be timed exactly: once the session timeout passes,
+        // the leader may expire the session and release its locks.
+        sessionManager.nextStateChangeMs(this.#checkedAtMs),
+        nowMs < this.#pausedUntilMs ? this.#pausedUntilMs : Infinity,
+        isOpen && !isInUse ? this.#lastUsedAtMs + IDLE_TIMEOUT_MS : Infinity,
+        awaitsStaleness ? activity.staleAtMs : Infinity,
+      ),
+    );
   }
 }
 

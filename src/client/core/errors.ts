@@ -56,7 +56,10 @@ export function waitTimeoutError(
   return new RollcallError('TIMEOUT', text, { cause: disconnectError });
 }
 
-export function poisonRequestError({ outcome }: Operation, cause: RollcallError): RollcallError {
+export function poisonRequestError(
+  { outcome }: Pick<Operation, 'outcome'>,
+  cause: RollcallError,
+): RollcallError {
   const text = `this request breaks every stream that it is sent on: ${messageWithoutCode(cause)}`;
   return new RollcallError('PROTOCOL', text, { outcome, cause });
 }

@@ -1,11 +1,13 @@
 /**
- * Logging for the SDK's background activity. The logger is optional, and errors that it throws are
- * ignored.
+ * Logging for the SDK's background activity. Errors that the logger throws are ignored. Without a
+ * logger, warnings and errors become process warnings, except those that use `toTransientLog`.
  */
 
 import { bindAsyncContext } from '../../common/lib/async/async-context.js';
+import { systemTime } from '../../common/lib/time/system-clock.js';
 import { isRollcallError, type RollcallError } from '../../common/model/errors.js';
 import type { ClientLogger } from '../types.js';
+import { emitWarning, WarningLogger } from './warning-logger.js';
 
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const;
 const ignore = (): void => undefined;
@@ -18,7 +20,7 @@ export const NOOP_LOGGER: ClientLogger = {
 };
 
 export function createSafeLogger(logger: ClientLogger | undefined): ClientLogger {
-  if (logger === undefined) return NOOP_LOGGER;
+  if (logger === undefined) return new WarningLogger(() => systemTime.nowMs());
   const methods = LOG_LEVELS.map((level) => {
     const safeLog = bindAsyncContext((fields: object, message: string): void => {
       try {
@@ -33,6 +35,14 @@ export function createSafeLogger(logger: ClientLogger | undefined): ClientLogger
   return Object.fromEntries(methods) as unknown as ClientLogger;
 }
 
+/**
+ * Returns the logger for a condition from which the client recovers by itself. It needs no action,
+ * and so gives no process warning.
+ */
+export function toTransientLog(log: ClientLogger): ClientLogger {
+  return log instanceof WarningLogger ? NOOP_LOGGER : log;
+}
+
 export type WarningEmitter = (reason: string) => void;
 
 /**
@@ -40,7 +50,7 @@ export type WarningEmitter = (reason: string) => void;
  * `process.emitWarning`.
  */
 export function createWarningEmitter(log: ClientLogger): WarningEmitter {
-  if (log === NOOP_LOGGER) return (reason) => process.emitWarning(reason, 'RollcallWarning');
+  if (log instanceof WarningLogger) return emitWarning;
   return (reason) => log.warn({}, reason);
 }
 
@@ -52,6 +62,10 @@ export function getCallSite(sdkFunction: (...args: never) => unknown): string {
 }
 
 const AUTH_ERROR_CODES: ReadonlySet<string> = new Set(['UNAUTHENTICATED', 'DENIED']);
+
+export function isAuthError(error: unknown): boolean {
+  return isRollcallError(error) && AUTH_ERROR_CODES.has(error.code);
+}
 
 /**
  * Tracks authentication and permission errors of a long-lived object, for example after a token
@@ -71,7 +85,7 @@ export class AuthErrorTracker {
 
   /** Records the error if it is UNAUTHENTICATED or DENIED, and returns whether it was. */
   recordIfAuthError(error: unknown): boolean {
-    if (!isRollcallError(error) || !AUTH_ERROR_CODES.has(error.code)) return false;
+    if (!isRollcallError(error) || !isAuthError(error)) return false;
     if (this.lastError?.code !== error.code)
       this.#log.warn(
         { ...this.#logFields, error },

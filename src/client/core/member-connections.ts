@@ -10,16 +10,19 @@
  * connected, because closing it would lose its position in the member's backlog. Candidate dials
  * back off as the wait grows.
  */
+
 import type { MemberInfo } from '../../common/gen/index.js';
 import { type Backoff, backoffDelayMs, equalJitterDelayMs } from '../../common/lib/backoff.js';
 import type { Random, Time } from '../../common/lib/environment.js';
 import { messageWithoutCode, type RollcallError } from '../../common/model/errors.js';
 import { services } from '../../common/rpc/service-definitions.js';
+import { OUTAGE_WARNING_MS } from '../limits.js';
 import type { ClientDescription, ClientLogger, ClientState } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
 import { ClusterIdentity, EndpointClusterCheck } from './cluster-identity.js';
 import type { Endpoints } from './endpoints.js';
 import { connectionLostError, foreignClusterError } from './errors.js';
+import { toTransientLog } from './log.js';
 import { ObservableValue } from './observable.js';
 import { SILENCE_MS_MAX } from './silence-detector.js';
 import { DeadlineTimer } from './timers.js';
@@ -120,6 +123,7 @@ export class MemberConnections {
   /** The channel on which a health probe is in flight. */
   #probedChannel: Channel | undefined;
   #flaps = 0;
+  #outageWarningAtMs = Number.POSITIVE_INFINITY;
   #notBeforeMs = 0;
   lastError: RollcallError | undefined;
   /** True from a rejection of the credentials until a member serves the client again. */
@@ -283,7 +287,10 @@ export class MemberConnections {
     const fields = { event: 'connection.failed', endpoint, error };
     if (this.state.value === 'READY') {
       this.state.set('DEGRADED');
-      this.#options.log.warn(fields, `connection lost: ${messageWithoutCode(error)}`);
+      toTransientLog(this.#options.log).warn(
+        fields,
+        `connection lost: ${messageWithoutCode(error)}`,
+      );
     } else this.#options.log.debug(fields, `connection failed: ${messageWithoutCode(error)}`);
     this.#release(channel);
   }
@@ -291,7 +298,14 @@ export class MemberConnections {
   #recordError(error: RollcallError): void {
     this.lastError = error;
     this.isUnauthenticated ||= error.code === 'UNAUTHENTICATED';
+    const nowMs = this.#options.time.nowMs();
+    if (this.disconnectError.value === undefined)
+      this.#outageWarningAtMs = nowMs + OUTAGE_WARNING_MS;
     this.disconnectError.set(error);
+    if (nowMs < this.#outageWarningAtMs) return;
+    this.#outageWarningAtMs = Number.POSITIVE_INFINITY;
+    const text = `no member has served this client for ${OUTAGE_WARNING_MS / 1000} s; retrying`;
+    this.#options.log.warn({ error }, text);
   }
 
   #promoteCandidate(): void {

@@ -18,14 +18,7 @@ import { createSharedDeadline } from './deadline.js';
 import { sessionRequiredError } from './errors.js';
 import type { OperationPlan } from './operation.js';
 import { NO_ROOT, type PathPrefix } from './path-prefix.js';
-import {
-  getStringLength,
-  isWellFormedString,
-  planGet,
-  planRead,
-  planWrite,
-  toReadConsistency,
-} from './requests.js';
+import { isWellFormedString, planGet, planRead, planWrite, toReadConsistency } from './requests.js';
 import { expectResult, toTreeNode } from './responses.js';
 import {
   type CallName,
@@ -65,7 +58,7 @@ export class TreeCalls implements api.Tree {
   getProtocolData(path: string, options: api.CallOptions = {}): Promise<ProtocolData | undefined> {
     const buildPlan = () => {
       const get = { ...this.#toReadRequest(path, options), withProtocolData: true };
-      return planRead({ get }, getStringLength(get.path), parseProtocolData);
+      return planRead({ get }, parseProtocolData);
     };
     return this.#call('get', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
   }
@@ -78,8 +71,7 @@ export class TreeCalls implements api.Tree {
       const cursor = isRecursive ? root.toFullPath(after) : after;
       const page = { limit, after: cursor, withData, recursive };
       const list = { ...this.#toReadRequest(path, options), ...page };
-      const bytes = getStringLength(list.path) + getStringLength(cursor);
-      return planRead({ list }, bytes, parseListResponse);
+      return planRead({ list }, parseListResponse);
     };
     return this.#stripRootPrefix(
       this.#call('list', buildPlan, options),
@@ -147,7 +139,7 @@ export class TreeCalls implements api.Tree {
       };
       const parseResponse = (response: OperationResponse) =>
         parseDeleteResponse(response, recursive);
-      return planWrite(body, getStringLength(body.delete.path), parseResponse);
+      return planWrite(body, parseResponse);
     };
     return this.#call('delete', buildPlan, options);
   }
@@ -155,7 +147,7 @@ export class TreeCalls implements api.Tree {
   acl(path: string, options: api.CallOptions = {}): Promise<api.AclResult | undefined> {
     const buildPlan = () => {
       const getAcl = this.#toReadRequest(path, options);
-      return planRead({ getAcl }, getStringLength(getAcl.path), parseGetAclResponse);
+      return planRead({ getAcl }, parseGetAclResponse);
     };
     return this.#call('acl', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
   }
@@ -163,7 +155,7 @@ export class TreeCalls implements api.Tree {
   history(path: string, options: api.CallOptions = {}): Promise<readonly api.NodeVersion[]> {
     const buildPlan = () => {
       const history = this.#toReadRequest(path, options);
-      return planRead({ history }, getStringLength(history.path), parseHistoryResponse);
+      return planRead({ history }, parseHistoryResponse);
     };
     return this.#call('history', buildPlan, options);
   }
@@ -175,8 +167,7 @@ export class TreeCalls implements api.Tree {
   ): Promise<api.SetResult> {
     const buildPlan = () => {
       const setAcl = { path: this.#root.toFullPath(path), acl, version: options.version };
-      const bytes = getStringLength(setAcl.path) + estimateAclBytes(acl);
-      return planWrite({ setAcl }, bytes, parseSetResponse);
+      return planWrite({ setAcl }, parseSetResponse);
     };
     return this.#call('setAcl', buildPlan, options);
   }
@@ -297,7 +288,7 @@ function planCreate(
   options: api.CreateOptions,
 ): OperationPlan<api.CreateResult> {
   const create = createMessage(path, data, options);
-  return planWrite({ create }, estimateBytes(create), parseCreateResponse);
+  return planWrite({ create }, parseCreateResponse);
 }
 
 function planSet(
@@ -308,7 +299,7 @@ function planSet(
   const set = { path, ...toDataFields(data), version };
   const isValidVersion = version === undefined || (Number.isSafeInteger(version) && version >= 0);
   const isValidated = isValidVersion && isWellFormedString(path);
-  return planWrite({ set }, estimateBytes(set), parseSetResponse, isValidated);
+  return planWrite({ set }, parseSetResponse, isValidated);
 }
 
 type NodeOptions = Pick<api.CreateOptions, 'kind' | 'sequential' | 'ttlMs' | 'acl'>;
@@ -338,18 +329,6 @@ function toBytes(data: api.Bytes): Uint8Array {
   }
   check('data', data instanceof Uint8Array, 'a string or Uint8Array');
   return data;
-}
-
-function estimateBytes(message: { readonly path: string; readonly data: Uint8Array }): number {
-  return getStringLength(message.path) + message.data.length;
-}
-
-function estimateAclBytes(acl: readonly AclEntry[]): number {
-  if (!Array.isArray(acl)) return 0;
-  const lengths = acl.map(
-    (entry) => getStringLength(entry?.scheme) + getStringLength(entry?.id) + 16,
-  );
-  return lengths.reduce((sum, length) => sum + length, 0);
 }
 
 function parseProtocolData(response: OperationResponse): ProtocolData | undefined {
@@ -396,7 +375,6 @@ export class TransactionBuilder implements api.SessionTransaction {
   readonly #hasSession: boolean;
   readonly #guards: Outgoing<wire.Guard>[] = [];
   readonly #operations: Outgoing<wire.Operation>[] = [];
-  #bytes = 0;
 
   constructor(root = NO_ROOT, hasSession = false) {
     this.#hasSession = hasSession;
@@ -408,13 +386,12 @@ export class TransactionBuilder implements api.SessionTransaction {
     const { data, ...conditions } = guard;
     const bytes = data === undefined ? undefined : toBytes(data);
     this.#guards.push({ ...conditions, path: this.#root.toFullPath(path), data: bytes });
-    this.#bytes += getStringLength(path) + (bytes?.length ?? 0) + 32;
     return this;
   }
 
   create(path: string, data: api.Bytes | null = '', options: NodeOptions = {}): this {
     const create = createMessage(this.#root.toFullPath(path), data, options);
-    return this.#add({ create }, estimateBytes(create));
+    return this.#add({ create });
   }
 
   createEphemeral(path: string, data: api.Bytes | null = '', options: NodeOptions = {}): this {
@@ -424,19 +401,16 @@ export class TransactionBuilder implements api.SessionTransaction {
 
   set(path: string, data: api.Bytes | null, { version }: VersionCondition = {}): this {
     const set = { path: this.#root.toFullPath(path), ...toDataFields(data), version };
-    return this.#add({ set }, estimateBytes(set));
+    return this.#add({ set });
   }
 
   delete(path: string, { version }: VersionCondition = {}): this {
-    return this.#add(
-      { delete: { path: this.#root.toFullPath(path), version } },
-      getStringLength(path),
-    );
+    return this.#add({ delete: { path: this.#root.toFullPath(path), version } });
   }
 
   advanceCounters(path: string, { version = 0, createCount = 0 }: api.NodeCounters): this {
     const advanceCounters = { path: this.#root.toFullPath(path), version, createCount };
-    return this.#add({ advanceCounters }, getStringLength(path));
+    return this.#add({ advanceCounters });
   }
 
   toPlan({ actor, reason }: api.AuditInfo = {}): OperationPlan<api.TransactionResult> {
@@ -444,12 +418,11 @@ export class TransactionBuilder implements api.SessionTransaction {
     const body = { transact: { guards, operations, actor, reason } };
     const parseResponse = (response: OperationResponse) =>
       parseTransactResponse(response, this.#root);
-    return planWrite(body, this.#bytes, parseResponse);
+    return planWrite(body, parseResponse);
   }
 
-  #add(operation: Outgoing<wire.Operation>, bytes: number): this {
+  #add(operation: Outgoing<wire.Operation>): this {
     this.#operations.push(operation);
-    this.#bytes += bytes + 16;
     return this;
   }
 }

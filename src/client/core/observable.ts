@@ -140,15 +140,15 @@ export const ITERATOR_DONE = { done: true, value: undefined } as const;
  * `next()` or after it ends. `read` must stop yielding soon after its signal aborts.
  */
 export function createAbortableIterator<T>(
-  read: (signal: AbortSignal) => AsyncGenerator<T, void, undefined>,
+  read: (signal: AbortSignal) => AsyncIterator<T, void, undefined>,
   signal?: AbortSignal,
 ): AsyncIterableIterator<T, undefined> {
   const abortController = new AbortController();
   const abort = (): void => abortController.abort(signal?.reason);
-  let generator: AsyncGenerator<T, void, undefined> | undefined;
+  let generator: AsyncIterator<T, void, undefined> | undefined;
   let removeAbortListener: (() => void) | undefined;
   let isDone = false;
-  const startGenerator = (): AsyncGenerator<T, void, undefined> => {
+  const startGenerator = (): AsyncIterator<T, void, undefined> => {
     removeAbortListener = signal && onAbort(signal, abort);
     if (signal?.aborted === true) abort();
     return read(abortController.signal);
@@ -165,8 +165,8 @@ export function createAbortableIterator<T>(
     },
     async next() {
       if (isDone) return ITERATOR_DONE;
-      generator ??= startGenerator();
       try {
+        generator ??= startGenerator();
         const result = await generator.next();
         if (result.done !== true && !isDone) return result;
       } catch (error) {
@@ -180,7 +180,7 @@ export function createAbortableIterator<T>(
     },
     async return() {
       finish();
-      await generator?.return();
+      await generator?.return?.();
       return ITERATOR_DONE;
     },
   };

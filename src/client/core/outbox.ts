@@ -30,7 +30,7 @@ const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
  * If a stream breaks this many times with the same single operation in flight, that operation is
  * considered the cause.
  */
-const STREAM_BREAKS_MAX = 3;
+export const STREAM_BREAKS_MAX = 3;
 /**
  * Extra time by which a read's server-side timeout exceeds the caller's, so that the caller gives
  * up first and the read is not resent.

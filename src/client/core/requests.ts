@@ -1,19 +1,20 @@
 /** Validates the requests of a session stream, and builds their operation plans. */
 
-import type { OperationResponse } from '../../common/gen/index.js';
+import type { OperationResponse, StreamOperation } from '../../common/gen/index.js';
 import { Consistency } from '../../common/gen/index.js';
 import { check } from '../../common/model/check-options.js';
 import { RollcallError } from '../../common/model/errors.js';
 import { REQUEST_BYTES_MAX } from '../../common/model/limits.js';
 import type { TreeNode } from '../../common/model/node.js';
+import type { Codec } from '../../common/rpc/message-types.js';
 import { codec } from '../../common/rpc/service-definitions.js';
 import type * as api from '../types.js';
 import type { OperationBody, OperationPlan } from './operation.js';
 import { expectResult, toTreeNode } from './responses.js';
 import { checkRequest } from './validate-arguments.js';
 
-/** Estimated per-message overhead in addition to its strings and data. */
-const ENVELOPE_BYTES = 32;
+/** Maximum size of an operation's ID, sequence number, timeouts and framing. */
+const ENVELOPE_BYTES = 40;
 
 /**
  * The highest revision that this client has seen in any response, which is the minimum revision of
@@ -25,8 +26,24 @@ export interface ObservedRevision {
   readonly clusterEpoch: string;
 }
 
-/** The StreamOperation validator. It is cached because every call uses it. */
-let validateOperation: ((body: OperationBody) => string | undefined) | undefined;
+/** The codec of operations. It is cached because every call uses it. */
+let operationCodec: Codec<StreamOperation> | undefined;
+
+/** Returns the size that a valid operation takes in a frame. */
+export function measureOperation(body: OperationBody): number {
+  operationCodec ??= codec('StreamOperation');
+  return ENVELOPE_BYTES + operationCodec.measure(body);
+}
+
+/**
+ * Returns TOO_LARGE for a request that a member would not accept. Sending it would end the stream
+ * that all calls and watches share.
+ */
+export function validateRequestSize(bytes: number): RollcallError | undefined {
+  if (bytes <= REQUEST_BYTES_MAX) return undefined;
+  const text = `a request of ${bytes} bytes exceeds the limit of ${REQUEST_BYTES_MAX} bytes: make it smaller`;
+  return new RollcallError('TOO_LARGE', text);
+}
 
 /**
  * Validates a request and builds its operation plan: the message to send and the response parser.
@@ -37,22 +54,18 @@ const createPlanner =
   (kind: 'read' | 'write' | 'sessionless-write') =>
   <T>(
     body: OperationBody,
-    bytes: number,
     parseResponse: (response: OperationResponse) => T,
     isValidated = false,
   ): OperationPlan<T> => {
-    if (!isValidated) {
-      validateOperation ??= codec('StreamOperation').validate;
-      checkRequest(validateOperation(body));
-    }
-    if (bytes > REQUEST_BYTES_MAX) {
-      const text = `request of about ${bytes} bytes exceeds the limit of ${REQUEST_BYTES_MAX} bytes`;
-      throw new RollcallError('TOO_LARGE', text);
-    }
+    operationCodec ??= codec('StreamOperation');
+    if (!isValidated) checkRequest(operationCodec.validate(body));
     const message = { id: 0, seq: 0, timeoutMs: 0, ...body };
+    const bytes = measureOperation(message);
+    const sizeError = validateRequestSize(bytes);
+    if (sizeError !== undefined) throw sizeError;
     const isWrite = kind === 'write';
     const isSessionlessWrite = kind === 'sessionless-write';
-    return { message, isWrite, isSessionlessWrite, bytes: ENVELOPE_BYTES + bytes, parseResponse };
+    return { message, isWrite, isSessionlessWrite, bytes, parseResponse };
   };
 
 export const planRead = createPlanner('read');
@@ -86,7 +99,7 @@ export function planGet(
 ): OperationPlan<TreeNode | undefined> {
   const body = { get: { path, ...readOptions } };
   const isValidated = isWellFormedString(path);
-  return planRead(body, getStringLength(path), parseGetResponse, isValidated);
+  return planRead(body, parseGetResponse, isValidated);
 }
 
 /**
@@ -98,18 +111,11 @@ export const PROBE_REQUEST = {
 };
 
 export function planProbe(): OperationPlan<void> {
-  return planRead(PROBE_REQUEST, 1, () => undefined);
+  return planRead(PROBE_REQUEST, () => undefined);
 }
 
 export function isWellFormedString(path: unknown): boolean {
   return typeof path === 'string' && path.isWellFormed();
-}
-
-/**
- * Returns the length of a string, or 0 for a non-string, which request validation rejects later.
- */
-export function getStringLength(text: string): number {
-  return typeof text === 'string' ? text.length : 0;
 }
 
 function parseGetResponse(response: OperationResponse): TreeNode | undefined {

@@ -3,8 +3,13 @@
 import type * as wire from '../../common/gen/index.js';
 import type { OperationResponse } from '../../common/gen/index.js';
 import { RollcallError } from '../../common/model/errors.js';
-import { NULL_DATA, type TreeNode } from '../../common/model/node.js';
-import { fromEventsMessage, fromNodeMessage } from '../../common/rpc/proto-conversions.js';
+import type { TreeNode } from '../../common/model/node.js';
+import {
+  fromCauseName,
+  fromEventTypeEnum,
+  fromInstanceMetadata,
+  fromStatMessage,
+} from '../../common/rpc/proto-conversions.js';
 import type * as api from '../types.js';
 
 /** Returns `payload`, the expected field of the response. Throws PROTOCOL if it is missing. */
@@ -18,27 +23,21 @@ export function expectResult<T>({ result }: OperationResponse, payload: T | unde
  * Converts a protobuf node to the public type. The data is copied, because a view into the buffer
  * would keep the whole received frame in memory.
  */
-export function toTreeNode(message: wire.Node): TreeNode {
-  return copyNode(fromNodeMessage(message));
+export function toTreeNode({ path, data, stat, nullData }: wire.Node): TreeNode {
+  const node = { path, data: Buffer.from(data), stat: fromStatMessage(stat) };
+  return nullData ? Object.assign(node, { isNull: true as const }) : node;
 }
 
-function copyNode({ path, data, stat, override, extension }: TreeNode): TreeNode {
-  const node: { -readonly [Name in keyof TreeNode]: TreeNode[Name] } = {
-    path,
-    data: Buffer.from(data),
-    stat,
-  };
-  if (data === NULL_DATA) node.isNull = true;
-  if (override) node.override = override;
-  if (extension) node.extension = extension;
-  return node;
+/** Converts an event whose type is known. */
+export function toTreeChange(event: wire.Event): api.TreeChange {
+  const node = toTreeNode(event.node ?? EMPTY_NODE);
+  if (event.override !== undefined || event.health !== undefined)
+    Object.assign(node, fromInstanceMetadata(event));
+  const type = fromEventTypeEnum(event.type)!;
+  return { type, path: node.path, node, cause: fromCauseName(event.cause) };
 }
 
-export function toTreeChanges(events: wire.Events): api.TreeChange[] {
-  return fromEventsMessage(events).events.map((event) => {
-    return { type: event.type, path: event.path, node: copyNode(event), cause: event.cause };
-  });
-}
+const EMPTY_NODE: wire.Node = { path: '', data: Buffer.alloc(0), stat: undefined, nullData: false };
 
 /**
  * Returns the revision carried by a watch response (events, snapshot, bookmark or live message), or

@@ -1,7 +1,4 @@
-/**
- * Builds the client's TLS context from its trusted CAs and its own certificate. This file does not
- * import gRPC, which would slow down CLI help.
- */
+/** Builds the client's TLS context from its trusted CAs and its own certificate. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { parseCertificates, parseKeyPair } from '../../common/security/tls/credentials.js';

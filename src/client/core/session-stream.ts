@@ -20,6 +20,7 @@ const RECOVERY_MS = 1_000;
 
 export interface SessionStreamListener {
   onItem(item: wire.StreamItem): void;
+  /** Called after a frame that may have brought a deadline forward. */
   onFrameDone(): void;
   /** Called when the stream can be opened, or accepts frames again. */
   onDrain(): void;
@@ -197,6 +198,8 @@ export class SessionStream {
     if (openStream !== this.#openStream) return;
     const nowMs = this.#time.nowMs();
     const lastItem = frame.items.at(-1);
+    // Events that arrive while nothing is awaited only postpone deadlines.
+    let isOnlyEvents = openStream.hasReceivedFrame && !this.silence.expectsResponse;
     this.silence.onFrame(nowMs, (lastItem?.progress ?? lastItem?.stale) !== undefined);
     this.#links.recordActivity(nowMs);
     this.activity.lastFrameAtMs = nowMs;
@@ -206,6 +209,7 @@ export class SessionStream {
         return;
     }
     for (const item of frame.items) {
+      isOnlyEvents &&= item.watch?.response?.events !== undefined;
       if ((item.stale ?? item.live ?? item.bookmark) !== undefined)
         this.#onLeaderStatus(openStream, item.stale);
       else if (item.moveTo !== undefined) this.#links.rebalanceTo(openStream.channel, item.moveTo);
@@ -213,7 +217,7 @@ export class SessionStream {
       this.#listener.onItem(item);
       if (openStream !== this.#openStream) return;
     }
-    this.#listener.onFrameDone();
+    if (!isOnlyEvents) this.#listener.onFrameDone();
   }
 
   /** `stale` is undefined if the member has a leader. */

@@ -2,11 +2,13 @@
  * Client-side session management: the open and attach handshake, heartbeats (touches), and the
  * session state as judged by the client's own clock.
  */
+
 import type { OpenSessionResponse } from '../../common/gen/index.js';
 import { UNCONFIRMED_SESSIONS_MAX } from '../../common/model/client-limits.js';
 import { CLOCK_RATE_ERROR, TCP_KEEPALIVE_MS } from '../limits.js';
 import type { ClientLogger, SessionDescription, SessionState, StoredSession } from '../types.js';
 import type { Entropy } from './entropy.js';
+import { toTransientLog } from './log.js';
 import { ObservableValue } from './observable.js';
 import type { OperationBody, OperationPlan } from './operation.js';
 
@@ -534,9 +536,9 @@ export function logSessionStateChanges(sessionManager: SessionManager, log: Clie
   sessionManager.state.listen(() => {
     const { value } = sessionManager.state;
     const fields = { event: 'session.state', session: sessionManager.id, state: value };
-    if (value === 'LOST') log.error(fields, 'session lost');
+    if (value === 'LOST') toTransientLog(log).error(fields, 'session lost');
     else if (value === 'SUSPENDED')
-      log.warn(fields, 'session suspended: the cluster is not responding');
+      toTransientLog(log).warn(fields, 'session suspended: the cluster is not responding');
     else if (value === 'CONNECTED') {
       log.info(fields, previousState === 'SUSPENDED' ? 'session resumed' : 'session open');
     } else if (value === 'CLOSED') log.info(fields, 'session closed');
@@ -545,7 +547,10 @@ export function logSessionStateChanges(sessionManager: SessionManager, log: Clie
   sessionManager.mayHaveExpired.listen(() => {
     if (!sessionManager.mayHaveExpired.value) return;
     const fields = { event: 'session.state', session: sessionManager.id, state: 'OVERDUE' };
-    log.warn(fields, 'session may have expired with its registrations; still reconnecting');
+    toTransientLog(log).warn(
+      fields,
+      'session may have expired with its registrations; still reconnecting',
+    );
   });
 }
 

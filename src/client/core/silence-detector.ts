@@ -62,6 +62,10 @@ export class SilenceDetector {
     return this.#expectsBookmarks ? Math.min(dueMs, quietDueMs) : dueMs;
   }
 
+  get expectsResponse(): boolean {
+    return this.#callSinceMs < Infinity || this.#acknowledgementSinceMs < Infinity;
+  }
+
   expect(nowMs: number, { call, acknowledgement, bookmarks, sessionTimeoutMs }: Expectation): void {
     this.#callSinceMs = call ? Math.min(this.#callSinceMs, nowMs) : Infinity;
     this.#acknowledgementSinceMs = acknowledgement

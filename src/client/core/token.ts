@@ -1,11 +1,9 @@
 /**
- * Client authentication headers: the bearer token (from the options or the environment) and the
- * namespace, which are sent with every call. A token never appears in an error or log message, even
- * if it is malformed.
+ * The client's bearer token, from the options or the environment, which is sent with every call. A
+ * token never appears in an error or log message, even if it is malformed.
  */
 
 import { readFileSync, statSync } from 'node:fs';
-import type { Metadata } from '@grpc/grpc-js';
 import { parseToken, validateTokenCharacters } from '../../common/codec/api-token.js';
 import { bindAsyncContext } from '../../common/lib/async/async-context.js';
 import { extractHost, isLoopback } from '../../common/lib/net/address.js';
@@ -13,7 +11,6 @@ import { Secret } from '../../common/lib/secret.js';
 import { NO_TOKEN } from '../../common/model/access.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { findTokenNamespace } from '../../common/model/namespace.js';
-import { NAMESPACE_HEADER } from '../../common/rpc/service-definitions.js';
 import type { ClientLogger, ClientOptions } from '../types.js';
 import { NOOP_LOGGER } from './log.js';
 
@@ -136,11 +133,6 @@ function describeErrorRedacted(error: unknown): string {
   return error instanceof Error ? error.message.replace(TOKEN_PATTERN, '•••') : 'unknown error';
 }
 
-export function addTokenHeader(metadata: Metadata, token: Secret | undefined): Metadata {
-  for (const [name, value] of Object.entries(tokenHeaders(token))) metadata.set(name, value);
-  return metadata;
-}
-
 /** Returns the authorization header for an HTTP request, if there is a token. */
 export function tokenHeaders(token: Secret | undefined): Readonly<Record<string, string>> {
   return token === undefined ? {} : { [AUTHORIZATION_HEADER]: `Bearer ${token.reveal()}` };
@@ -158,15 +150,6 @@ export function getTokenNamespace(token: TokenSource | undefined): string {
     // Ignore the error here. The first call reports what is wrong with the token.
     return '';
   }
-}
-
-/**
- * Adds the namespace header. If `namespace` is empty, the member uses the token's namespace or the
- * default one.
- */
-export function addNamespaceHeader(metadata: Metadata, namespace: string): Metadata {
-  if (namespace !== '') metadata.set(NAMESPACE_HEADER, namespace);
-  return metadata;
 }
 
 interface TransportSecurity {

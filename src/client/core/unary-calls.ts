@@ -16,6 +16,7 @@ import type { Channel, ChannelFactory } from './channel.js';
 import { onAbort, withDeadline } from './deadline.js';
 import { abortedError, clientClosedError, unreachableError, withOutcome } from './errors.js';
 import type { FailoverReason } from './member-connections.js';
+import { validateRequestSize } from './requests.js';
 import type { SessionStreamDeps } from './session-stream.js';
 import { REQUEST_BACKOFF } from './timers.js';
 import {
@@ -80,6 +81,8 @@ export class UnaryCalls {
     checkTimeout(timeoutMs);
     checkSignal(signal);
     checkRequest(call.method.validateRequest(call.request));
+    const sizeError = validateRequestSize(call.method.requestSerialize(call.request).length);
+    if (sizeError !== undefined) throw sizeError;
     if (signal?.aborted === true) throw abortedError(signal);
     const dueMs = this.#options.time.nowMs() + timeoutMs;
     return withDeadline({ time: this.#options.time, timeoutMs, signal }, async (deadlineSignal) => {

@@ -185,6 +185,7 @@ const OPTIONS_BY_CALL = {
     shutdownTimeoutMs: true,
     learnMembers: true,
     failFast: true,
+    inspectOnly: true,
     label: true,
     root: true,
     namespace: true,
@@ -289,6 +290,7 @@ const OPTIONS_BY_CALL = {
     output: true,
     timedOut: true,
     connectFailed: true,
+    recheckRevision: true,
   } satisfies OptionSchemaFor<api.CheckUpdate>,
   'target of register': {
     ...REGISTRATION_FIELD_SCHEMA,

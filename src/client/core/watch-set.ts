@@ -4,7 +4,6 @@
  * Each watch records its own phase. The collections only index the phases (see `#setPhase`).
  */
 
-import { toFilterKey } from '../../common/catalog/instance-filter.js';
 import type * as wire from '../../common/gen/index.js';
 import { backoffDelayMs } from '../../common/lib/backoff.js';
 import type { Cancel, Random, Time } from '../../common/lib/environment.js';
@@ -13,14 +12,15 @@ import type { RollcallError } from '../../common/model/errors.js';
 import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
 import { toFilterMessage } from '../../common/rpc/proto-conversions.js';
 import type { WatchDescription } from '../types.js';
-import { classifyErrorResponse, clientClosedError } from './errors.js';
-import type { OperationMessage } from './operation.js';
+import { classifyErrorResponse, clientClosedError, poisonRequestError } from './errors.js';
+import type { OperationBody, OperationMessage } from './operation.js';
 import { FRAME_BYTES_MAX, FRAME_OPERATIONS_MAX } from './outbox.js';
-import type { ObservedRevision } from './requests.js';
+import { measureOperation, type ObservedRevision, validateRequestSize } from './requests.js';
 import { getWatchRevision } from './responses.js';
 import type { StreamActivity } from './session-stream.js';
 import { REQUEST_BACKOFF } from './timers.js';
 import type { TreeWatch, WatchConnection, WatchPhase } from './watch.js';
+import { WatchIsolation } from './watch-isolation.js';
 
 export interface WatchSetOptions {
   readonly time: Time;
@@ -50,6 +50,7 @@ export class WatchSet implements WatchConnection {
   /** The starting and running watches. */
   readonly #byRequestId = new Map<number, TreeWatch>();
   #startingCount = 0;
+  readonly #isolation = new WatchIsolation<TreeWatch>();
   #idsToUnwatch: number[] = [];
   /**
    * The member's STALE notice, until it confirms again. It is sent once per stream, and also applies
@@ -76,8 +77,9 @@ export class WatchSet implements WatchConnection {
     return this.#startingCount > 0;
   }
 
-  get hasUnsent(): boolean {
-    return this.#pending.size > 0 || this.#idsToUnwatch.length > 0;
+  /** True if calls must wait, because watches are unsent or one may break the stream. */
+  get delaysCalls(): boolean {
+    return this.#pending.size > 0 || this.#idsToUnwatch.length > 0 || this.#isolation.isTesting;
   }
 
   describe(): WatchDescription[] {
@@ -85,7 +87,8 @@ export class WatchSet implements WatchConnection {
   }
 
   startWatch(watch: TreeWatch): void {
-    const fatalError = this.#fatalError;
+    const fatalError =
+      this.#fatalError ?? validateRequestSize(measureOperation(createRequest(watch)));
     if (fatalError !== undefined) return realTimers.queueMicrotask(() => watch.fail(fatalError));
     const { time, activity, onChanged } = this.#options;
     if (this.size === 0) activity.onFirstWatch(time.nowMs());
@@ -117,29 +120,31 @@ export class WatchSet implements WatchConnection {
     this.#setPhase(watch, 'stopped');
   }
 
-  /**
-   * Takes up to one frame of pending watch and unwatch messages. `hasUnsent` reports whether more
-   * remain.
-   */
-  takeMessages(takeId: () => number): OperationMessage[] {
+  /** Takes up to one frame of pending watch and unwatch messages. `bytes` is the size of the former. */
+  takeMessages(takeId: () => number): { messages: OperationMessage[]; bytes: number } {
     const unwatchIds = this.#idsToUnwatch.splice(0, FRAME_OPERATIONS_MAX);
     const messages = unwatchIds.map(
       (id): OperationMessage => ({ ...createEnvelope(takeId()), unwatch: id }),
     );
     let bytes = 0;
     for (const watch of this.#pending) {
-      if (messages.length >= FRAME_OPERATIONS_MAX || bytes >= FRAME_BYTES_MAX) break;
-      const message = this.#startOnStream(watch, takeId());
-      bytes += Buffer.byteLength((message.watch?.path ?? '') + toFilterKey(watch.filter));
-      messages.push(message);
+      const request = createRequest(watch);
+      const requestBytes = measureOperation(request);
+      const isFull = messages.length > 0 && bytes + requestBytes > FRAME_BYTES_MAX;
+      if (isFull || messages.length >= FRAME_OPERATIONS_MAX) break;
+      if (!this.#isolation.admit(watch, this.#startingCount)) break;
+      this.#setPhase(watch, 'starting', takeId());
+      messages.push({ ...createEnvelope(watch.requestId), ...request });
+      bytes += requestBytes;
     }
-    return messages;
+    return { messages, bytes };
   }
 
-  #startOnStream(watch: TreeWatch, id: number): OperationMessage {
-    this.#setPhase(watch, 'starting', id);
-    const message = { ...watch.assembler.start(), withProtocolData: watch.withProtocolData };
-    return { ...createEnvelope(id), watch: message, watchFilter: toFilterMessage(watch.filter) };
+  /** Handles a message that broke the stream. Fails a watch once it is known to be the cause. */
+  onProtocolError(cause: RollcallError): void {
+    const starting = [...this.#byRequestId.values()].filter(({ phase }) => phase === 'starting');
+    const watch = this.#isolation.recordBreak(starting);
+    watch?.cancel(poisonRequestError({ outcome: 'not-applied' }, cause));
   }
 
   receive(id: number, response: wire.WatchResponse): void {
@@ -194,7 +199,8 @@ export class WatchSet implements WatchConnection {
     // Mark the watch stale. Other responses keep arriving during the backoff, so it would otherwise
     // still look live.
     const ageMs = Math.round(Math.max(0, time.nowMs() - activity.confirmedAtMs));
-    if (watch.isLive) watch.markStale(ageMs);
+    // Its reader may already treat a snapshot as current, before the first confirmation.
+    if (watch.isLive || (code === 'DENIED' && watch.isEstablished)) watch.markStale(ageMs);
   }
 
   #retryNow(watch: TreeWatch): void {
@@ -315,6 +321,13 @@ export class WatchSet implements WatchConnection {
     }
   }
 
+  /** Reports to the established watches that the cluster refuses the client. They keep retrying. */
+  onRefused(error: RollcallError): void {
+    const watches = this.#getAllWatches();
+    this.#markStale(watches, Math.round(this.unconfirmedMs));
+    for (const watch of watches) watch.onDenied(error);
+  }
+
   failAll(error: RollcallError): void {
     this.#fatalError = error;
     this.rejectAll(error);
@@ -358,13 +371,24 @@ export class WatchSet implements WatchConnection {
     if (phase === 'pending') this.#pending.add(watch);
     if (phase === 'starting') this.#startingCount++;
     if (phase === 'stopped') watch.overtakeCount = 0;
+    if (phase !== 'pending' && phase !== 'starting') this.#isolation.forget(watch);
     watch.phase = phase;
     watch.requestId = requestId;
+    if (this.#startingCount > 0 || !this.#isolation.isTesting) return;
+    this.#isolation.endBatch();
+    this.#options.onChanged();
   }
 }
 
 function isOnStream(phase: WatchPhase): boolean {
   return phase === 'starting' || phase === 'running';
+}
+
+function createRequest({ assembler, withProtocolData, filter }: TreeWatch): OperationBody {
+  return {
+    watch: { ...assembler.start(), withProtocolData },
+    watchFilter: toFilterMessage(filter),
+  };
 }
 
 function createEnvelope(id: number) {

@@ -16,9 +16,10 @@ import { fromEventTypeEnum, fromInstanceMetadata } from '../../common/rpc/proto-
 import type { SnapshotCheck, WatchListener } from '../api/internal.js';
 import type * as api from '../types.js';
 import { onAbort } from './deadline.js';
-import { ITERATOR_DONE, Notifier, wrapListener } from './observable.js';
+import { EventBuffer, type EventMapper, toSingleItem } from './event-buffer.js';
+import { ITERATOR_DONE, wrapListener } from './observable.js';
 import { NO_ROOT, type PathPrefix } from './path-prefix.js';
-import { toTreeChanges, toTreeNode } from './responses.js';
+import { toTreeChange, toTreeNode } from './responses.js';
 import { checkFunction } from './validate-arguments.js';
 
 /** The operations that a watch needs from its connection. */
@@ -214,9 +215,19 @@ export class TreeWatch implements api.Watch {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<api.WatchEvent, undefined> {
+    return this.iterate(toSingleItem);
+  }
+
+  /** Iterates over the items that `map` returns for the events. */
+  iterate<Item>(map: EventMapper<Item>): AsyncIterableIterator<Item, undefined> {
     this.#claimConsumer();
+    this.#buffer.map = map;
+    const resume = (): void => this.#resume();
     return {
-      next: () => this.#buffer.take(() => this.#resume()),
+      [Symbol.asyncIterator]() {
+        return this;
+      },
+      next: () => this.#buffer.take<Item>(resume),
       return: async () => {
         this.#stop();
         return ITERATOR_DONE;
@@ -292,101 +303,6 @@ export class TreeWatch implements api.Watch {
 const hasUnknownType = ({ type }: wire.Event): boolean => fromEventTypeEnum(type) === undefined;
 
 const WATCH_EVENTS_DEFAULT = 1024;
-/** Maximum bytes of node data buffered for one watch. */
-const WATCH_BYTES_MAX = 16 * 1024 * 1024;
-
-/**
- * Buffer for a watch's slow consumer, bounded by event count and bytes. It supports one consumer at
- * a time. After a failure the buffered events are still delivered; an abort discards them.
- */
-export class EventBuffer {
-  readonly #eventsMax: number;
-  readonly #notifier = new Notifier();
-  #entries: { readonly event: api.WatchEvent; readonly bytes: number }[] = [];
-  #bytes = 0;
-  #end: { readonly error: RollcallError | undefined } | undefined;
-
-  constructor(eventsMax: number) {
-    this.#eventsMax = eventsMax;
-  }
-
-  get size(): number {
-    return this.#entries.length;
-  }
-
-  get isEnded(): boolean {
-    return this.#end !== undefined;
-  }
-
-  get error(): RollcallError | undefined {
-    return this.#end?.error;
-  }
-
-  /**
-   * Adds an event. If the buffer is full, discards its contents and returns false. An empty buffer
-   * accepts an event of any size, so a snapshot always fits.
-   */
-  push(event: api.WatchEvent): boolean {
-    if (this.#end !== undefined) return true;
-    const bytes = estimateBytes(event);
-    const isFull =
-      this.#entries.length >= this.#eventsMax ||
-      (this.#entries.length > 0 && this.#bytes + bytes > WATCH_BYTES_MAX);
-    if (isFull) {
-      this.clear();
-      return false;
-    }
-    this.#entries.push({ event, bytes });
-    this.#bytes += bytes;
-    this.#notifier.notify();
-    return true;
-  }
-
-  takeAll(): api.WatchEvent[] {
-    const events = this.#entries.map(({ event }) => event);
-    this.clear();
-    return events;
-  }
-
-  clear(): void {
-    this.#entries = [];
-    this.#bytes = 0;
-  }
-
-  /**
-   * Ends the buffer. Once it is drained, `take` throws `error` or, without one, reports the end.
-   * Only the first call has an effect.
-   */
-  end(error?: RollcallError): void {
-    this.#end ??= { error };
-    this.#notifier.notify();
-  }
-
-  /** Returns the next event, or `done` if the buffer has ended. Calls `onEmpty` before waiting. */
-  async take(onEmpty: () => void): Promise<IteratorResult<api.WatchEvent, undefined>> {
-    for (;;) {
-      const entry = this.#entries.shift();
-      if (entry !== undefined) {
-        this.#bytes -= entry.bytes;
-        return { done: false, value: entry.event };
-      }
-      if (this.#end !== undefined) {
-        if (this.#end.error !== undefined) throw this.#end.error;
-        return ITERATOR_DONE;
-      }
-      onEmpty();
-      await this.#notifier.wait();
-    }
-  }
-}
-
-function estimateBytes(event: api.WatchEvent): number {
-  if (event.type === 'snapshot')
-    return event.nodes.reduce((sum, { path, data }) => sum + path.length + data.length, 64);
-  if (event.type === 'change')
-    return event.changes.reduce((sum, { path, node }) => sum + path.length + node.data.length, 64);
-  return 64;
-}
 
 export interface AssemblerOptions {
   readonly path: string;
@@ -552,7 +468,7 @@ export class WatchAssembler {
   }
 
   #toChanges(events: wire.Events): readonly api.TreeChange[] {
-    const changes = toTreeChanges(events);
+    const changes = events.events.map(toTreeChange);
     if (this.#root.isEmpty) return changes;
     return changes.map((change) => {
       const node = this.#root.toClientNode(change.node);

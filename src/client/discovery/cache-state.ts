@@ -5,7 +5,7 @@
  * Invariants:
  *
  * - A non-empty list becomes empty only through committed leave events, or after confirmation by a
- *   linearizable read.
+ *   linearizable read. A `revoked` list is not empty but unknown.
  * - A list from a member that has had no leader since it started never introduces a primary.
  */
 
@@ -109,6 +109,8 @@ export type CacheEvent =
   | { readonly type: 'live' }
   | { readonly type: 'stale'; readonly ageMs: number }
   | { readonly type: 'denied'; readonly error: RollcallError }
+  /** A denial after which the list must not be served. */
+  | { readonly type: 'revoked'; readonly error: RollcallError }
   | { readonly type: 'closed'; readonly error: RollcallError | undefined }
   /** The disk cache has supplied a list. */
   | LoadedEvent
@@ -210,6 +212,8 @@ function getUpdate(
       return { isStale: true, ...(isCurrent(state) && { currentAtMs: nowMs - event.ageMs }) };
     case 'denied':
       return { denial: event.error };
+    case 'revoked':
+      return { ...createCacheState(nowMs), isStale: true, allowsStale: true, denial: event.error };
     case 'closed':
       return { isClosed: true, failure: event.error };
     case 'loaded':

@@ -33,7 +33,11 @@ function toObjects(value: unknown): JsonObject[] {
 function parseCachedCheck(json: JsonObject): HealthCheck[] {
   const { id, kind, status, output, since } = json;
   if (typeof id !== 'string' || typeof since !== 'number' || typeof output !== 'string') return [];
-  const flags = { timedOut: json.timedOut === true, connectFailed: json.connectFailed === true };
+  const flags = {
+    timedOut: json.timedOut === true,
+    connectFailed: json.connectFailed === true,
+    recheckRevision: typeof json.recheckRevision === 'number' ? json.recheckRevision : undefined,
+  };
   const check = parseCheck({ id, kind: String(kind), status: String(status), output, ...flags });
   if (check instanceof RollcallError) return [];
   return [{ ...check, since, ...(json.pending === true && { pending: true }) }];

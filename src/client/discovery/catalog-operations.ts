@@ -28,7 +28,6 @@ import { createSharedDeadline } from '../core/deadline.js';
 import { createAbortableIterator } from '../core/observable.js';
 import type { OperationPlan } from '../core/operation.js';
 import {
-  getStringLength,
   planRead,
   planSessionlessWrite,
   planWrite,
@@ -66,8 +65,7 @@ export function planRegister(
   params: RegisterParams & InstanceHealthParams,
 ): OperationPlan<RegisterResult> {
   const body = { register: { ...toRegisterRequest(spec), ...params } };
-  const bytes = estimateBytes(body);
-  return planWrite(body, bytes, parseRegisterResponse);
+  return planWrite(body, parseRegisterResponse);
 }
 
 /**
@@ -86,7 +84,7 @@ export function planUpdate(
   const parseResponse = (response: OperationResponse) => {
     return { revision: parseRevision(response), drainWaitMs: response.set?.drainWaitMs ?? 0 };
   };
-  return planWrite(body, estimateBytes(body), parseResponse);
+  return planWrite(body, parseResponse);
 }
 
 /** Builds the request that reads an instance's node with its override, health and protocol data. */
@@ -96,7 +94,7 @@ export function planGetInstanceNode(path: string): OperationPlan<TreeNode | unde
     const result = expectResult(response, response.get);
     return result.node && { ...toTreeNode(result.node), ...fromInstanceMetadata(result) };
   };
-  return planRead(body, estimateBytes(body), parseResponse);
+  return planRead(body, parseResponse);
 }
 
 /** Builds the request for one page of the paths that a session owns. */
@@ -104,7 +102,7 @@ export function planGetSession(session: number, pageCursor: string) {
   const body = { getSession: { session, ...LINEARIZABLE, limit: 0, after: pageCursor } };
   const parseResponse = (response: OperationResponse) =>
     expectResult(response, response.getSession);
-  return planRead(body, estimateBytes(body), parseResponse);
+  return planRead(body, parseResponse);
 }
 
 export function planAnnounceHost(
@@ -112,7 +110,7 @@ export function planAnnounceHost(
   report: AgentReport,
 ): OperationPlan<number> {
   const body = { announceHost: { ...agent, ...report } };
-  return planWrite(body, estimateBytes(body), parseRevision);
+  return planWrite(body, parseRevision);
 }
 
 export interface DeregisterParams {
@@ -134,17 +132,12 @@ export function planDeregister(params: DeregisterParams): OperationPlan<api.Dele
   const { service, id, incarnation, inSession, actor = '', reason = '' } = params;
   const body = { deregister: { service, id, incarnation, actor, reason } };
   const parseResponse = (response: OperationResponse) => ({ revision: parseRevision(response) });
-  const bytes = getStringLength(service) + getStringLength(id);
-  return (inSession ? planWrite : planSessionlessWrite)(body, bytes, parseResponse);
+  return (inSession ? planWrite : planSessionlessWrite)(body, parseResponse);
 }
 
 function toRegisterRequest(spec: InstanceSpec): Outgoing<wire.RegisterRequest> {
   checkState(spec.state);
   return { ...spec, state: toStateEnum(spec.state) };
-}
-
-function estimateBytes(fields: object): number {
-  return JSON.stringify(fields).length;
 }
 
 function parseRegisterResponse(response: OperationResponse): RegisterResult {
@@ -172,13 +165,13 @@ export async function readServices(
   const parseResponse = (response: OperationResponse) => expectResult(response, response.services);
   const pages = await readPages(deps, options, (pageCursor, readOptions) => {
     const services = { ...readOptions, limit: 0, after: pageCursor };
-    return planRead({ services }, pageCursor.length, parseResponse);
+    return planRead({ services }, parseResponse);
   });
   return pages.flatMap((page) => toPlainMessage(page).services as api.ServiceSummary[]);
 }
 
 export async function readInstances(
-  deps: CatalogReadDeps,
+  deps: CatalogReadDeps & { readonly inspectOnly: boolean },
   service: string,
   options: api.InstancesOptions,
 ): Promise<api.InstanceList> {
@@ -194,8 +187,9 @@ export async function readInstances(
       limit: 0,
       after: pageCursor,
       appliesSplits: true,
+      inspectOnly: deps.inspectOnly,
     };
-    return planRead({ instances }, getStringLength(service) + 64, parseResponse);
+    return planRead({ instances }, parseResponse);
   });
   const { revision } = pages.at(-1)!;
   const instances = pages.flatMap((page) => page.instances.map(fromInstanceMessage));
@@ -238,26 +232,28 @@ export function streamInstanceEvents(
   service: string,
   { filter, signal }: api.WatchInstancesOptions,
 ): AsyncIterable<api.InstanceEvent> {
-  return createAbortableIterator(async function* (abortSignal) {
-    // A watch of an unknown region is merely empty, whereas a read fails.
-    if (filter?.region) await deps.read(abortSignal);
+  const open = (abortSignal: AbortSignal): AsyncIterableIterator<api.InstanceEvent, undefined> => {
     const view = new ServiceView(toPreselectedFilter(filter));
     const watch = deps.watch(servicePath(service), abortSignal);
     let hasList = false;
-    for await (const event of watch) {
+    return watch.iterate((event): readonly api.InstanceEvent[] => {
       const time = deps.time.wallMs();
-      let events = toInstanceEvents(view, event, time);
-      if (!hasList && event.type !== 'stale') {
-        hasList =
-          event.type === 'live' || (event.type === 'snapshot' && !watch.isMemberUnconfirmed);
-        if (!hasList) continue;
-        const { revision, instances, clusterEpoch } = view;
-        yield { type: 'snapshot', time, revision, instances, resync: false, clusterEpoch };
-        if (event.type === 'snapshot') events = [];
-      }
-      // `yield*` would wrap the array in an async iterator, at the cost of several promises.
-      for (const item of events) yield item;
-    }
+      const events = toInstanceEvents(view, event, time);
+      if (hasList || event.type === 'stale') return events;
+      hasList = event.type === 'live' || (event.type === 'snapshot' && !watch.isMemberUnconfirmed);
+      if (!hasList) return [];
+      const { revision, instances, clusterEpoch } = view;
+      return [
+        { type: 'snapshot', time, revision, instances, resync: false, clusterEpoch },
+        ...(event.type === 'snapshot' ? [] : events),
+      ];
+    });
+  };
+  if (!filter?.region) return createAbortableIterator(open, signal);
+  return createAbortableIterator(async function* (abortSignal) {
+    // A watch of an unknown region is merely empty, whereas a read fails.
+    await deps.read(abortSignal);
+    yield* open(abortSignal);
   }, signal);
 }
 
@@ -291,8 +287,12 @@ export function toInstanceEvents(
 
 /** Converts the changes of one revision to events, setting `more` on all but the last. */
 function toChangeEvents(changes: readonly InstanceChange[], time: number): api.InstanceEvent[] {
-  return changes.map((change, i) => {
-    const event = Object.assign(change, { time, resync: false });
-    return i === changes.length - 1 ? event : Object.assign(event, { more: true });
-  });
+  const events = changes as (InstanceChange & { time: number; resync: boolean; more?: boolean })[];
+  for (let i = 0; i < events.length; i++) {
+    const event = events[i]!;
+    event.time = time;
+    event.resync = false;
+    if (i < events.length - 1) event.more = true;
+  }
+  return events;
 }

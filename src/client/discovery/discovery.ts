@@ -3,10 +3,17 @@
  * network round trip. `service-cache.ts` maintains the instance list and its freshness; this file
  * adds load balancing and listeners.
  */
+
+import { isSameServer } from '../../common/catalog/list-diff.js';
 import { isCapacity, isRoutable, isStandby } from '../../common/catalog/routing.js';
 import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
 import type { Random } from '../../common/lib/environment.js';
 import { checkInteger } from '../../common/model/check-options.js';
+import {
+  appendHintToCause,
+  TOTAL_ATTEMPTS_MAX,
+  wasConnectFailure,
+} from '../../common/model/error-classification.js';
 import { RollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
 import { withDeadline } from '../core/deadline.js';
@@ -24,6 +31,7 @@ import type * as api from '../types.js';
 import { checkBalancingOptions, resolveBalancingConfig } from './balancing-config.js';
 import type { CallStatsEntry, CallStatsReporter } from './call-stats-reporter.js';
 import { LoadBalancer } from './load-balancer.js';
+import { OverdueListWait } from './overdue-list-wait.js';
 import { type RunFunction, runWithRetries } from './retrying-call.js';
 import { ServiceCache, type ServiceCacheDeps } from './service-cache.js';
 
@@ -45,6 +53,7 @@ export class ServiceDiscovery implements api.Discovery {
   readonly #cache: ServiceCache;
   readonly #options: api.DiscoverOptions;
   readonly #balancer: LoadBalancer;
+  readonly #overdueListWait: OverdueListWait;
   readonly #healthListeners = new Set<(event: api.HealthEvent) => void>();
   /**
    * True if the instance list has changed since it was passed to the load balancer. The update is
@@ -81,6 +90,7 @@ export class ServiceDiscovery implements api.Discovery {
       },
       onEnd: () => this.#onCacheClosed(),
     });
+    this.#overdueListWait = new OverdueListWait(time, this.#cache);
   }
 
   get instances(): readonly Instance[] {
@@ -107,6 +117,11 @@ export class ServiceDiscovery implements api.Discovery {
   get ageMs(): number {
     this.#cache.checkStaleness();
     return this.#cache.ageMs;
+  }
+
+  get denialHint(): string | undefined {
+    const { error } = this.#cache.snapshots.value;
+    return error && `the instance list of ${this.service} may be out of date: ${error.message}`;
   }
 
   async ready(
@@ -138,8 +153,34 @@ export class ServiceDiscovery implements api.Discovery {
   acquire(options?: api.AcquireOptions): api.PickHandle {
     checkOptions('acquire', options);
     const pickHandle = this.#currentBalancer.acquire(options);
-    if (pickHandle === undefined) throw this.#createNoInstanceError();
+    if (pickHandle === undefined) throw this.#rejectCall(options);
     return pickHandle;
+  }
+
+  acquireOrWait(
+    options: api.AcquireOptions,
+    tried: readonly Instance[],
+  ): api.PickHandle | Promise<void> {
+    checkOptions('acquire', options);
+    // An overdue list may have more dead instances than a call has attempts.
+    const wait = options.attempt === TOTAL_ATTEMPTS_MAX ? this.waitForList() : undefined;
+    if (wait !== undefined) return wait;
+    const pickOptions = tried.length === 0 ? options : withoutTried(options, tried, this.instances);
+    const result = this.#currentBalancer.acquire(pickOptions) ?? this.waitForList();
+    if (result === undefined) throw this.#rejectCall(options);
+    return result;
+  }
+
+  waitForList(): Promise<void> | undefined {
+    this.#cache.checkStaleness();
+    return this.#overdueListWait.join();
+  }
+
+  reportNoInstance(connectOnly = false): void {
+    // A view without a list knows nothing about the service.
+    const { state, error } = this.#cache.snapshots.value;
+    if (state === 'PENDING' || state === 'CLOSED' || error !== undefined) return;
+    this.#balancer.recordNoInstance(connectOnly);
   }
 
   avoid(id: string): Disposable {
@@ -150,13 +191,16 @@ export class ServiceDiscovery implements api.Discovery {
   run<T>(fn: RunFunction<T>, options?: api.RunOptions<T>): Promise<T> {
     const { time } = this.#deps;
     const { maxAttempts } = this.#balancer;
-    const acquire = (acquireOptions: api.AcquireOptions): api.PickHandle =>
-      this.acquire(acquireOptions);
-    const getIdsAtSameAddress = ({ address, port }: Instance): readonly string[] =>
-      this.instances
-        .filter((instance) => instance.address === address && instance.port === port)
-        .map(({ id }) => id);
-    return runWithRetries({ time, maxAttempts, acquire, getIdsAtSameAddress }, fn, options);
+    const acquire = (acquireOptions: api.AcquireOptions, tried: readonly Instance[]) =>
+      this.acquireOrWait(acquireOptions, tried);
+    const listAtSameAddress = ({ address, port }: Instance): readonly Instance[] =>
+      this.instances.filter((instance) => instance.address === address && instance.port === port);
+    const result = runWithRetries({ time, maxAttempts, acquire, listAtSameAddress }, fn, options);
+    if (this.denialHint === undefined) return result;
+    return result.catch((error) => {
+      if (wasConnectFailure(error)) appendHintToCause(error, this.denialHint);
+      throw error;
+    });
   }
 
   subscribe(listener: (instanceSet: api.InstanceSet) => void): Disposable {
@@ -234,13 +278,21 @@ export class ServiceDiscovery implements api.Discovery {
     this.#deps.onClosed(this);
   }
 
+  /** A retry or a hedged request is not reported, because its call has had an instance. */
+  #rejectCall({ attempt = 1, exclude, connectOnly }: api.AcquireOptions = {}): RollcallError {
+    if (attempt === 1 && !exclude?.length) this.reportNoInstance(connectOnly);
+    return this.#createNoInstanceError();
+  }
+
   #createNoInstanceError(): RollcallError {
     const { error } = this.#cache.snapshots.value;
     const pendingReason =
       error?.message ?? 'the instance list is not loaded yet; await ready() first';
     const reason =
       this.state === 'PENDING' ? pendingReason : describeNoInstance(this.#cache.snapshots.value);
-    return new RollcallError('NO_INSTANCE', `${this.service}: ${reason}`);
+    const noInstanceError = new RollcallError('NO_INSTANCE', `${this.service}: ${reason}`);
+    if (this.state !== 'PENDING') appendHintToCause(noInstanceError, this.denialHint);
+    return noInstanceError;
   }
 
   #getNotReadyError(min: number, signal: AbortSignal | undefined): RollcallError {
@@ -254,6 +306,20 @@ export class ServiceDiscovery implements api.Discovery {
       `${this.service}: ${describeNotReady(this.instances, min)}`,
     );
   }
+}
+
+/** Excludes the instances that a call has tried, unless another server has taken their ID since. */
+function withoutTried(
+  options: api.AcquireOptions,
+  tried: readonly Instance[],
+  listed: readonly Instance[],
+): api.AcquireOptions {
+  const triedById = new Map(tried.map((instance) => [instance.id, instance]));
+  const unchanged = listed.filter((it) => {
+    const earlier = triedById.get(it.id);
+    return earlier?.url === it.url && isSameServer(it, earlier);
+  });
+  return { ...options, exclude: [...(options.exclude ?? []), ...unchanged.map(({ id }) => id)] };
 }
 
 function describeNotReady(instances: readonly Instance[], min: number): string {

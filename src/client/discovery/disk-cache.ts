@@ -108,6 +108,7 @@ export class DiskCache implements InstanceListCache {
     return {
       load: () => this.#load(entry),
       markDirty: () => this.#markDirty(entry),
+      remove: () => this.#remove(entry),
       end: () => this.#end(entry),
     };
   }
@@ -165,6 +166,12 @@ export class DiskCache implements InstanceListCache {
     this.#refreshTimer.fireBy(this.#deps.time.nowMs() + REFRESH_MS);
   }
 
+  #remove(entry: CacheEntry): void {
+    entry.isRevoked = true;
+    entry.notBeforeMs = 0;
+    this.#markDirty(entry);
+  }
+
   /** Schedules a final write of the entry, after which it is removed. */
   #end(entry: CacheEntry): void {
     const finalSnapshot = entry.getSnapshot();
@@ -187,10 +194,19 @@ export class DiskCache implements InstanceListCache {
       const isDue = this.#isClosing || entry.notBeforeMs <= this.#deps.time.nowMs();
       if (!entry.isDirty || !isDue) continue;
       entry.isDirty = false;
+      if (entry.isRevoked === true) await this.#removeFile(entry);
       const snapshot = entry.getSnapshot();
       if (entry.isEnded === true) this.#entries.delete(entry);
       if (snapshot !== undefined) await this.#write(entry, snapshot);
     }
+  }
+
+  async #removeFile(entry: CacheEntry): Promise<void> {
+    entry.isRevoked = false;
+    await this.#files.remove(entry).catch((error) => {
+      const { service } = entry;
+      this.#deps.log.warn({ service, error }, 'failed to remove the cached instance list');
+    });
   }
 
   async #write(entry: CacheEntry, cachedList: CachedInstanceList): Promise<void> {
@@ -229,6 +245,8 @@ interface CacheEntry extends CacheKey {
   getSnapshot: () => CachedInstanceList | undefined;
   isDirty: boolean;
   isEnded?: boolean;
+  /** True until the file has been removed. */
+  isRevoked?: boolean;
   notBeforeMs: number;
   /** Fingerprint of the file after this process last wrote it. */
   fingerprint: string | undefined;
@@ -299,7 +317,7 @@ export class CacheFileStore {
         bytes += chunk.length;
         if (bytes > DISK_CACHE_FILE_BYTES_MAX) {
           // The earlier file would never be updated again, and would be served in every outage.
-          await this.#remove(getCacheFileName(cacheKey));
+          await this.remove(cacheKey);
           throw new RangeError(TOO_LARGE_MESSAGE);
         }
         await file.writeFile(chunk);
@@ -329,6 +347,10 @@ export class CacheFileStore {
     }
     const cacheFiles = names.filter((entryName) => CACHE_FILE_PATTERN.test(entryName));
     if (cacheFiles.length > DISK_CACHE_FILES_MAX) await this.#removeOldest(cacheFiles);
+  }
+
+  remove(cacheKey: CacheKey): Promise<void> {
+    return this.#remove(getCacheFileName(cacheKey));
   }
 
   path(cacheKey: CacheKey): string {
@@ -630,6 +652,8 @@ export interface CacheHandle {
   load(): Promise<CachedInstanceList | undefined>;
   /** Marks the list as changed. It is written within a few seconds. */
   markDirty(): void;
+  /** Deletes the file. It is written again when `getSnapshot` returns a list. */
+  remove(): void;
   /**
    * Schedules a final write of the instance list. Called when the client stops watching the
    * service.

@@ -128,6 +128,7 @@ export class LoadBalancer {
    */
   #defaultPickerSets: [old?: PickerSet, new?: PickerSet] = [];
   #subset: readonly Instance[] | undefined;
+  #noInstanceTimes: CallTimes | undefined;
   #healthVersion = -1;
   #isPanic = false;
   #isClosed = false;
@@ -253,7 +254,9 @@ export class LoadBalancer {
     for (; rejections < PICK_REJECTIONS_MAX; rejections++) {
       const pickOptions = rejections === 0 ? options : { ...options, exclude };
       const healthyPicker =
-        attempt > 1 ? this.#getPickerSet(pickOptions, isNew).healthyPicker() : undefined;
+        attempt > 1 || rejections > 0
+          ? this.#getPickerSet(pickOptions, isNew).healthyPicker()
+          : undefined;
       const pick = healthyPicker?.pick(pickOptions) ?? this.#pick(pickOptions, isNew);
       if (pick === undefined) break;
       if (this.#tryAdmit(pick, isPanic)) return new CountedPick(pick, this, options);
@@ -291,13 +294,42 @@ export class LoadBalancer {
     if (healthResult === 'ok' || (healthResult === 'error' && isSlower))
       load.latency.add(latencyMs, nowMs);
     if (healthResult === 'ok') load.failurePenalty = undefined;
-    if (healthResult === 'error') load.failurePenalty = new FailurePenalty(instance, nowMs);
     if (healthResult === 'ok' && !outcome.isConnect)
       this.#abortThreshold.addResponse(latencyMs, nowMs);
     this.#health.end(instance.id, healthResult, elapsedMs, nowMs);
+    if (healthResult === 'error' && this.#needsPenalty(instance))
+      load.failurePenalty = new FailurePenalty(instance, nowMs);
     this.#armTimer();
     if (result !== 'cancelled') this.#recordCallStats(outcome);
     this.calls.onCallEnded(outcome);
+  }
+
+  /**
+   * A canary gets no failure penalty, because a rollout judges it by its failed calls. Callers would
+   * avoid one dead server among many so well that the versions look alike.
+   */
+  #needsPenalty(instance: Instance): boolean {
+    const split = instance.region === undefined ? this.#split : undefined;
+    const isCanary = split !== undefined && split.weight < 100 && isNewVersion(instance, split);
+    return !isCanary && this.#health.hasUnusualErrors(instance.id);
+  }
+
+  /** Counts a request that is past its response headers, so that open streams block no calls. */
+  countResponding({ load }: WeightedEndpoint, change: 1 | -1): void {
+    load.responding += change;
+    this.#health.respondingCount += change;
+  }
+
+  /**
+   * Records a call that has found no instance as a failure of the service, without an instance or a
+   * version. It has the form of a refused call, which members of every release count.
+   */
+  recordNoInstance(isConnect: boolean): void {
+    this.#noInstanceTimes ??= new CallTimes();
+    const times = this.#noInstanceTimes;
+    if (times.volume === 0) this.#deps.trackCalls({ id: '', split: '', isNew: false, times });
+    if (isConnect) times.addConnect(true);
+    else times.add(0, true);
   }
 
   /** Classifies a caller's abort. After `close` it is part of a shutdown, however late it is. */
@@ -349,7 +381,8 @@ export class LoadBalancer {
   }
 
   #tryAdmit({ instance, load }: WeightedEndpoint, isPanic: boolean): boolean {
-    return this.#health.begin(instance.id, load.active, this.nowMs(), isPanic) === 'go';
+    const waitingCount = load.active - load.responding;
+    return this.#health.begin(instance.id, waitingCount, this.nowMs(), isPanic) === 'go';
   }
 
   #rejectOverloaded(attempt: number, reason: string): RollcallError {
@@ -544,6 +577,7 @@ export interface CallOutcome {
 }
 
 interface PickOwner {
+  countResponding(pick: WeightedEndpoint, change: 1 | -1): void;
   nowMs(): number;
   classifyAbort(waitedMs: number): api.CallResult;
   onCallEnded(outcome: CallOutcome): void;
@@ -557,6 +591,7 @@ export class CountedPick implements api.PickHandle {
   readonly #isConnect: boolean;
   readonly #deps: PickOwner;
   readonly #startedAtMs: number;
+  #hasResponse = false;
   #isReported = false;
 
   constructor(
@@ -573,11 +608,18 @@ export class CountedPick implements api.PickHandle {
     pick.load.active++;
   }
 
+  markResponded(): void {
+    if (this.#hasResponse || this.#isReported) return;
+    this.#hasResponse = true;
+    this.#deps.countResponding(this.#pick, 1);
+  }
+
   report(result: api.CallResult, latencyMs?: number): void {
     if (this.#isReported) return;
     this.#isReported = true;
     const pick = this.#pick;
     pick.load.active--;
+    if (this.#hasResponse) this.#deps.countResponding(pick, -1);
     const nowMs = this.#deps.nowMs();
     const elapsedMs = nowMs - this.#startedAtMs;
     const attempt = this.#attempt;

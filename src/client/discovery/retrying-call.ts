@@ -1,6 +1,6 @@
 /**
  * Implements `Discovery.run`: picks an instance, calls it under a deadline and records the result.
- * It retries on another instance when that is safe: the connection was refused, or the caller
+ * It retries on another instance when that is safe: nothing reached the instance, or the caller
  * declared the call idempotent.
  */
 
@@ -12,9 +12,7 @@ import {
   classifyError,
   classifyValue,
   findResourceLimitHint,
-  isErrorFromInstance,
   wasAborted,
-  wasConnectFailure,
   wasLastAttempt,
 } from '../../common/model/error-classification.js';
 import { isRollcallError, isTimeout, RollcallError } from '../../common/model/errors.js';
@@ -28,6 +26,8 @@ import {
   checkTimeout,
 } from '../core/validate-arguments.js';
 import type { AcquireOptions, CallResult, PickHandle, RunContext, RunOptions } from '../types.js';
+import { RequestObserver } from './request-observer.js';
+import { wasNeverSent } from './unsent-proof.js';
 
 /**
  * Base delay before retrying a call that failed because this process ran out of file descriptors or
@@ -38,15 +38,18 @@ const RESOURCE_LIMIT_BACKOFF_MS = 50;
 /** The function that makes the call to the picked instance. */
 export type RunFunction<T> = (instance: Instance, context: RunContext) => Promise<T>;
 export interface RetryingCallDeps {
-  /** Picks an instance and counts the call. A repeated call is charged to the retry budget. */
-  readonly acquire: (options: AcquireOptions) => PickHandle;
+  /** Picks an instance and counts the call, or returns a wait, as `Discovery.acquireOrWait` does. */
+  readonly acquire: (
+    options: AcquireOptions,
+    tried: readonly Instance[],
+  ) => PickHandle | Promise<void>;
   readonly maxAttempts: number;
   readonly time: Time;
   /**
-   * Returns the IDs of all instances at the same address and port, including this one. If one
-   * refuses a connection, all of them will.
+   * Returns all instances at the same address and port. If one refuses a connection, all of them
+   * will.
    */
-  readonly getIdsAtSameAddress?: (instance: Instance) => readonly string[];
+  readonly listAtSameAddress?: (instance: Instance) => readonly Instance[];
 }
 
 export async function runWithRetries<T>(
@@ -69,12 +72,18 @@ function checkRunArguments<T>(fn: unknown, options: RunOptions<T>): void {
   checkFunction('fn', fn);
 }
 
+interface FailedAttempt {
+  readonly error: unknown;
+  readonly result: CallResult;
+  readonly requests: RequestObserver;
+}
+
 class RetryingCall<T> {
   readonly #deps: RetryingCallDeps;
   readonly #fn: RunFunction<T>;
   readonly #options: RunOptions<T>;
   readonly #deadline: CallDeadline;
-  readonly #exclude: string[];
+  readonly #tried: Instance[] = [];
   /** Number of attempts that failed with a refused connection. */
   #refusedCount = 0;
 
@@ -82,7 +91,6 @@ class RetryingCall<T> {
     this.#deps = deps;
     this.#fn = fn;
     this.#options = options;
-    this.#exclude = [...(options.exclude ?? [])];
     // Create the deadline last. Its timer is released only by `run`, so it would leak if the
     // constructor threw afterwards.
     this.#deadline = new CallDeadline(deps.time, options);
@@ -97,28 +105,29 @@ class RetryingCall<T> {
   }
 
   async #run(): Promise<T> {
-    let pickHandle = this.#acquire(1);
+    const firstPick = this.#acquire(1);
+    let pickHandle = firstPick instanceof Promise ? await firstPick : firstPick;
     for (let attempt = 1; ; attempt++) {
+      const requests = new RequestObserver(pickHandle.instance, () => pickHandle.markResponded());
       let value: T;
       try {
-        value = await this.#attempt(pickHandle, attempt);
+        value = await this.#attempt(pickHandle, requests, attempt);
       } catch (error) {
-        const failure = {
-          error,
-          result: reportResult(pickHandle, () => this.#classifyError(error, pickHandle)),
-        };
+        const classify = () => this.#classifyError(error, pickHandle, requests.status);
+        const failure = { error, requests, result: reportResult(pickHandle, classify) };
         const retryPick = await this.#pickForRetry(pickHandle.instance, failure, attempt);
         if (retryPick === undefined)
           throw this.#deadline.wasCancelled ? this.#deadline.signal.reason : error;
         pickHandle = retryPick;
         continue;
       }
-      reportResult(pickHandle, () => classifyValue(value, this.#options.isFailureResponse));
+      const { isFailureResponse } = this.#options;
+      reportResult(pickHandle, () => classifyValue(value, isFailureResponse, requests.status));
       return value;
     }
   }
 
-  async #attempt(pickHandle: PickHandle, attempt: number): Promise<T> {
+  async #attempt(pickHandle: PickHandle, requests: RequestObserver, attempt: number): Promise<T> {
     const { attemptTimeoutMs: timeoutMs } = this.#options;
     const { signal } = this.#deadline;
     const attemptDeadline =
@@ -126,23 +135,27 @@ class RetryingCall<T> {
         ? undefined
         : new CallDeadline(this.#deps.time, { signal, timeoutMs });
     const deadline = attemptDeadline ?? this.#deadline;
+    const context = { signal: deadline.signal, attempt };
     try {
-      const promise = invoke(this.#fn, pickHandle.instance, { signal: deadline.signal, attempt });
+      const promise = requests.observe(() => invoke(this.#fn, pickHandle.instance, context));
       return await deadline.race(promise);
     } finally {
+      requests.end();
       attemptDeadline?.release();
     }
   }
 
   /**
-   * Classifies a failed attempt. An early abort and local resource limits do not count
-   * against the instance, but a timeout does.
+   * Classifies a failed attempt. An early abort and local resource limits do not count against the
+   * instance. A timeout does, and so does a 5xx `status`, whatever the function has made of it.
    */
-  #classifyError(error: unknown, pickHandle: PickHandle): CallResult {
+  #classifyError(error: unknown, pickHandle: PickHandle, status = 0): CallResult {
+    const { isFailure, isFailureResponse } = this.#options;
+    if (status >= 500 && isFailure === undefined && isFailureResponse === undefined) return 'error';
     if (this.#deadline.wasCancelled) return pickHandle.classifyAbort();
     if (this.#deadline.signal.aborted) return 'error';
     if (wasAborted(error)) return pickHandle.classifyAbort();
-    return classifyError(error, this.#options.isFailure);
+    return classifyError(error, isFailure);
   }
 
   /**
@@ -151,28 +164,28 @@ class RetryingCall<T> {
    */
   async #pickForRetry(
     instance: Instance,
-    { error, result }: { readonly error: unknown; readonly result: CallResult },
+    { error, result, requests }: FailedAttempt,
     attempt: number,
   ): Promise<PickHandle | undefined> {
     const isResourceLimit = findResourceLimitHint(error) !== undefined;
     if (isResourceLimit) appendResourceLimitHint(error);
-    const isUnsent =
-      (isResourceLimit || wasConnectFailure(error)) && isErrorFromInstance(instance, error);
-    const isRefused = isUnsent && !isResourceLimit;
-    if (isRefused) this.#refusedCount++;
-    const idsAtSameAddress = isRefused ? this.#deps.getIdsAtSameAddress?.(instance) : undefined;
-    this.#exclude.push(...(idsAtSameAddress ?? [instance.id]));
-    const attempts = { made: attempt, refused: this.#refusedCount };
-    if (wasLastAttempt(this.#deps.maxAttempts, attempts) || this.#deadline.signal.aborted)
-      return undefined;
-    // A late abort counts as a failure, but its caller no longer wants a response.
-    const hasFailed = result === 'error' && !wasAborted(error);
-    const mayRepeat = this.#options.idempotent === true && (hasFailed || isResourceLimit);
-    if (!mayRepeat && !isUnsent) return undefined;
     try {
+      const isUnsent = await this.#deadline.race(wasNeverSent(instance, error, requests));
+      const isRefused = isUnsent && !isResourceLimit;
+      if (isRefused) this.#refusedCount++;
+      this.#tried.push(
+        instance,
+        ...((isRefused && this.#deps.listAtSameAddress?.(instance)) || []),
+      );
+      const attempts = { made: attempt, refused: this.#refusedCount };
+      if (wasLastAttempt(this.#deps.maxAttempts, attempts)) return undefined;
+      // A late abort counts as a failure, but its caller no longer wants a response.
+      const hasFailed = result === 'error' && !wasAborted(error);
+      const mayRepeat = this.#options.idempotent === true && (hasFailed || isResourceLimit);
+      if (!mayRepeat && !isUnsent) return undefined;
       if (isResourceLimit)
         await sleep(this.#deps.time, RESOURCE_LIMIT_BACKOFF_MS * attempt, this.#deadline.signal);
-      return this.#acquire(attempt + 1, !isUnsent);
+      return await this.#acquire(attempt + 1, !isUnsent);
     } catch {
       // Let the caller see the original failure, which is more useful than "no instance left".
       return undefined;
@@ -183,11 +196,12 @@ class RetryingCall<T> {
    * Picks an instance for an attempt. A `repeated` attempt is charged to the retry budget. Retries
    * after a refused connection are not, because the failed attempt added no load.
    */
-  #acquire(attempt: number, repeated = false): PickHandle {
+  #acquire(attempt: number, repeated = false): PickHandle | Promise<PickHandle> {
     this.#deadline.signal.throwIfAborted();
-    const { key, role, tags } = this.#options;
-    const exclude = this.#exclude;
-    return this.#deps.acquire({ exclude, key, role, tags, attempt, repeated });
+    const { exclude, key, role, tags } = this.#options;
+    const pick = this.#deps.acquire({ exclude, key, role, tags, attempt, repeated }, this.#tried);
+    if (!(pick instanceof Promise)) return pick;
+    return this.#deadline.race(pick).then(() => this.#acquire(attempt));
   }
 }
 

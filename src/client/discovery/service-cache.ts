@@ -44,6 +44,8 @@ export interface ServiceCacheDeps extends StaleListDelayDeps {
   readonly log: api.ClientLogger;
   /** The disk cache for last known instances, if one is configured. */
   readonly diskCache?: InstanceListCache | undefined;
+  /** If true, DENIED removes the list from memory and disk. Other errors keep it. */
+  readonly dropsDeniedLists?: boolean | undefined;
 }
 
 /** Internal listener of the cache. It is notified before the subscribers of `snapshots`. */
@@ -81,6 +83,8 @@ export class ServiceCache {
   readonly #staleListDelay: StaleListDelay;
   readonly #authErrors: AuthErrorTracker;
   #cancelRestoreTimer: Cancel | undefined;
+  /** True once a denial has removed the list. A file that was being read then is outdated too. */
+  #wasRevoked = false;
   /** Only `#dispatch` changes it. */
   #state: CacheState;
 
@@ -259,14 +263,24 @@ export class ServiceCache {
     return isFromCluster(this.#state) && this.#state.list.instances === this.#view.instances;
   }
 
-  /** Handles a permission error. The cached list is kept and becomes STALE as it ages. */
+  /** Handles a permission error. Unless it revokes the list, that becomes STALE as it ages. */
   #onDenied(error: RollcallError): void {
-    if (this.#authErrors.lastError !== undefined || this.#state.isClosed) return;
+    if (this.#authErrors.lastError?.code === error.code || this.#state.isClosed) return;
+    if (!this.#authErrors.recordIfAuthError(error)) return;
+    if (error.code === 'DENIED' && this.#deps.dropsDeniedLists) return this.#revoke(error);
     this.#staleListDelay.expire();
-    if (this.#authErrors.recordIfAuthError(error)) this.#dispatch({ type: 'denied', error });
+    this.#dispatch({ type: 'denied', error });
+  }
+
+  #revoke(error: RollcallError): void {
+    this.#wasRevoked = true;
+    this.#watch.assembler.requireResync();
+    this.#diskCacheHandle?.remove();
+    this.#dispatch({ type: 'revoked', error });
   }
 
   #onDiskCacheLoaded(cachedList: CachedInstanceList): void {
+    if (this.#wasRevoked) return;
     const ageMs = Math.max(0, this.#deps.time.wallMs() - cachedList.currentAt);
     this.#dispatch({ type: 'loaded', cachedList, ageMs });
     // The connection may already know of an outage, which ends the wait.

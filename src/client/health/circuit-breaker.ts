@@ -6,13 +6,16 @@
  * - HALF_OPEN: a few concurrent probe calls pass. That many successes close the breaker, and one
  *   failure reopens it.
  *
+ * An instance's breaker is the only mechanism that takes it out of service and brings it back. An
+ * ejection opens it too, and the health tracker can start its probes early.
+ *
  * Calls that started before the breaker became half-open are ignored, because they reflect the
  * earlier state. Time and randomness are injected.
  */
 import { equalJitterDelayMs } from '../../common/lib/backoff.js';
 import type { Random } from '../../common/lib/environment.js';
 import type { BreakerState } from '../api/balancing.js';
-import type { BalancingConfig, BreakerConfig } from '../balancers/config.js';
+import type { BreakerConfig } from '../balancers/config.js';
 import { SlidingCounts } from './sliding-window.js';
 
 /**
@@ -104,12 +107,37 @@ export class CircuitBreaker {
 
   /** Moves an open breaker to half-open once its open period has elapsed. */
   tick(nowMs: number): BreakerChange | undefined {
-    if (this.state !== 'OPEN' || nowMs < this.#openUntilMs) return undefined;
+    return nowMs < this.#openUntilMs ? undefined : this.halfOpen(nowMs);
+  }
+
+  /**
+   * Moves an open breaker to half-open. If a probe fails before the open period has elapsed, that
+   * period continues, so early probes do not add to the backoff.
+   */
+  halfOpen(nowMs: number): BreakerChange | undefined {
+    if (this.state !== 'OPEN') return undefined;
     this.state = 'HALF_OPEN';
     this.#countsFromMs = nowMs;
     this.#probeStartTimes = [];
     this.#successes = 0;
     return { state: 'HALF_OPEN', reason: `allowing ${this.#config.probes} concurrent probe calls` };
+  }
+
+  /** Opens the breaker for an ejection, which has its own backoff. */
+  openUntil(untilMs: number): void {
+    this.state = 'OPEN';
+    this.#openUntilMs = untilMs;
+  }
+
+  /** Closes the breaker without probes. Calls that are in flight do not count. */
+  reset(nowMs: number): void {
+    this.#close(nowMs);
+    this.#countsFromMs = nowMs;
+  }
+
+  /** Returns true if the breaker is closed, and a call with this start time counts toward opening it. */
+  isCounting(startedAtMs: number): boolean {
+    return this.state === 'CLOSED' && !this.#isFromEarlierState(startedAtMs);
   }
 
   /** Returns when `tick` must next be called, or Infinity if nothing is scheduled. */
@@ -183,13 +211,15 @@ export class CircuitBreaker {
     if (wasClosedForLong) this.#openCount = 0;
     const backoff = { baseMs: openMs, maxMs: maxOpenMs };
     this.state = 'OPEN';
-    this.#openUntilMs = nowMs + equalJitterDelayMs(backoff, this.#openCount++, this.#random);
+    if (nowMs >= this.#openUntilMs)
+      this.#openUntilMs = nowMs + equalJitterDelayMs(backoff, this.#openCount++, this.#random);
     this.#probeStartTimes = [];
     return { state: 'OPEN', reason };
   }
 
   #close(nowMs: number): BreakerChange {
     this.state = 'CLOSED';
+    this.#openUntilMs = nowMs;
     this.#closedAtMs = nowMs;
     this.#consecutiveFailures = 0;
     this.#counts.clear();
@@ -200,117 +230,4 @@ export class CircuitBreaker {
 
 function describeRate(percent: number, calls: number, outcome: string): string {
   return `${Math.round(percent)}% of ${calls} calls ${outcome}`;
-}
-
-/** An object that can own a circuit breaker, which is created on its first call. */
-interface BreakerHolder {
-  breaker: CircuitBreaker | undefined;
-}
-
-/**
- * Callback for circuit breaker state changes. It receives the instance that owns the breaker, or
- * undefined for the service-wide breaker.
- */
-type BreakerChangeListener<T extends BreakerHolder> = (
-  breakerOwner: T | undefined,
-  change: BreakerChange,
-) => void;
-
-/** Configuration of the per-instance and service-wide breakers. An undefined one is disabled. */
-type BreakerSetConfig = Pick<BalancingConfig, 'breaker' | 'serviceBreaker'>;
-
-const NEVER_MS = Number.POSITIVE_INFINITY;
-const DISABLED_CHANGE: BreakerChange = {
-  state: 'CLOSED',
-  reason: 'circuit breakers were disabled',
-};
-
-/**
- * A client's circuit breakers for one service: an optional service-wide breaker, and one for each
- * instance that has been called. A call must pass both; if one admits it and the other rejects it,
- * neither counts it. State changes are reported through a callback.
- */
-export class CircuitBreakerSet<T extends BreakerHolder> {
-  #config: BreakerSetConfig;
-  readonly #random: Random;
-  readonly #onChange: BreakerChangeListener<T>;
-  readonly #service: BreakerHolder;
-
-  constructor(config: BreakerSetConfig, random: Random, onChange: BreakerChangeListener<T>) {
-    this.#config = config;
-    this.#random = random;
-    this.#onChange = onChange;
-    this.#service = { breaker: this.#create(config.serviceBreaker) };
-  }
-
-  get serviceState(): BreakerState {
-    return this.#service.breaker?.state ?? 'CLOSED';
-  }
-
-  /**
-   * Returns true if the circuit breakers let a call proceed. An instance's open breaker does not
-   * block the call, because such an instance is picked only in panic mode (no healthy
-   * instances); the call is then not counted. Panic mode also lifts the probe limit of a half-open
-   * breaker.
-   */
-  begin(breakerOwner: T, nowMs: number, isPanic: boolean): boolean {
-    const serviceBreaker = this.#service.breaker;
-    this.#notify(this.#service, serviceBreaker?.tick(nowMs));
-    if (serviceBreaker?.begin(nowMs) === false) return false;
-    breakerOwner.breaker ??= this.#create(this.#config.breaker);
-    const { breaker } = breakerOwner;
-    if (breaker?.state !== 'HALF_OPEN' || breaker.begin(nowMs) || isPanic) return true;
-    serviceBreaker?.cancel(0, nowMs);
-    return false;
-  }
-
-  recordServiceResult(result: CallResult, latencyMs: number, nowMs: number): void {
-    this.#notify(this.#service, this.#service.breaker?.end(result, latencyMs, nowMs));
-  }
-
-  cancel({ breaker }: T, latencyMs: number, nowMs: number): void {
-    breaker?.cancel(latencyMs, nowMs);
-    this.#service.breaker?.cancel(latencyMs, nowMs);
-  }
-
-  /**
-   * Moves open circuit breakers to half-open once their open period has elapsed. Checks the
-   * service-wide breaker and those of the given instances.
-   */
-  tick(openBreakerOwners: Iterable<T>, nowMs: number): void {
-    for (const breakerOwner of [this.#service, ...openBreakerOwners])
-      this.#notify(breakerOwner, breakerOwner.breaker?.tick(nowMs));
-  }
-
-  /** Returns when the next open breaker becomes half-open, or Infinity if none is open. */
-  nextDueMs(openBreakerOwners: Iterable<T>): number {
-    const dueTimes = [this.#service, ...openBreakerOwners].map(
-      ({ breaker }) => breaker?.nextDueMs() ?? NEVER_MS,
-    );
-    return dueTimes.reduce((a, b) => Math.min(a, b));
-  }
-
-  /** Applies a new configuration. Breakers keep their state, and disabled ones are removed. */
-  reconfigure(config: BreakerSetConfig, breakerOwners: Iterable<T>): void {
-    this.#config = config;
-    for (const breakerOwner of breakerOwners) this.#reconfigureHolder(breakerOwner, config.breaker);
-    this.#reconfigureHolder(this.#service, config.serviceBreaker);
-    this.#service.breaker ??= this.#create(config.serviceBreaker);
-  }
-
-  #reconfigureHolder(breakerOwner: BreakerHolder, config: BreakerConfig | undefined): void {
-    const { breaker } = breakerOwner;
-    if (config !== undefined) return breaker?.reconfigure(config);
-    breakerOwner.breaker = undefined;
-    if (breaker?.isTripped === true) this.#notify(breakerOwner, DISABLED_CHANGE);
-  }
-
-  #notify(breakerOwner: BreakerHolder, change: BreakerChange | undefined): void {
-    if (change === undefined) return;
-    this.#onChange(breakerOwner === this.#service ? undefined : (breakerOwner as T), change);
-  }
-
-  #create(config: BreakerConfig | undefined): CircuitBreaker | undefined {
-    return config && new CircuitBreaker(config, this.#random);
-  }
 }

@@ -4,23 +4,30 @@
  * through `setInstances`, and time through `tick`. Changes are reported synchronously. Time and
  * randomness are injected.
  *
- * Invariant: `#unusable` holds exactly the current instances that are ejected or have an open
- * breaker, and `#halfOpen` those with a half-open breaker.
+ * Each instance has one state, that of its circuit breaker. Outlier detection only opens it. Two rules
+ * keep capacity in service: an error that the instances share counts against none of them, and errors
+ * or recoveries of other instances start an instance's probes early.
+ *
+ * Invariant: `#unusable` holds exactly the current instances with an open breaker, in the order in
+ * which they opened, and `#halfOpen` those with a half-open breaker.
  */
 
-import { diffLists, isSameServer, type ListDiff } from '../../common/catalog/list-diff.js';
+import { diffLists, type ListDiff } from '../../common/catalog/list-diff.js';
 import { assert } from '../../common/lib/assert.js';
 import type { Random } from '../../common/lib/environment.js';
 import type { Instance } from '../../common/model/instance.js';
 import type { BreakerState, HealthEvent, ObservedHealth } from '../api/balancing.js';
-import type { BalancingConfig } from '../balancers/config.js';
+import type { BalancingConfig, BreakerConfig } from '../balancers/config.js';
 import {
   type BreakerChange,
-  type CircuitBreaker,
-  CircuitBreakerSet,
+  type CallResult,
+  CircuitBreaker,
   ROUNDING_MS,
 } from './circuit-breaker.js';
-import { createOutlierState, OutlierDetector, type OutlierState } from './outlier-detection.js';
+import { type InstanceRecord, InstanceRecords, resetHealth } from './instance-records.js';
+import { clearCounts, OutlierDetector } from './outlier-detection.js';
+import { RUN_MAX, SharedErrors } from './shared-errors.js';
+import { SlowStart } from './slow-start.js';
 
 export type HealthConfig = Pick<
   BalancingConfig,
@@ -47,6 +54,21 @@ const NEVER_MS = Number.POSITIVE_INFINITY;
 const NO_DIFFERENCE: ListDiff<Instance> = { removed: [], added: [] };
 const EVENT_TYPE_BY_STATE = { OPEN: 'opened', HALF_OPEN: 'half-opened', CLOSED: 'closed' } as const;
 
+const BREAKERS_DISABLED = 'circuit breakers were disabled';
+
+/** The breaker of an instance if only ejection is enabled. It probes, but never opens by itself. */
+const EJECTION_ONLY_BREAKER: BreakerConfig = {
+  consecutiveFailures: 0,
+  windowMs: 10_000,
+  minCalls: Number.POSITIVE_INFINITY,
+  failurePercent: 100,
+  slowMs: Number.POSITIVE_INFINITY,
+  slowPercent: 100,
+  openMs: 5_000,
+  maxOpenMs: 5_000,
+  probes: 3,
+};
+
 export class HealthTracker {
   #config: HealthConfig;
   readonly #onChange: (change: HealthChange) => void;
@@ -55,10 +77,15 @@ export class HealthTracker {
   readonly #halfOpen = new Set<InstanceRecord>();
   readonly #slowStart: SlowStart;
   #outlierDetector: OutlierDetector<InstanceRecord> | undefined;
-  readonly #breakers: CircuitBreakerSet<InstanceRecord>;
+  readonly #random: Random;
+  #serviceBreaker: CircuitBreaker | undefined;
+  readonly #sharedErrors = new SharedErrors();
+  #errorsSinceEarlyProbe = 0;
   /** The latest instance list, or undefined before the first one. */
   #instances: readonly Instance[] | undefined;
   #inFlight = 0;
+  /** The in-flight calls whose response has begun, which the limits omit. The caller counts them. */
+  respondingCount = 0;
   /**
    * Incremented whenever the result of `isUsable`, `isHalfOpen` or `slowStartFactor` may have
    * changed.
@@ -72,13 +99,12 @@ export class HealthTracker {
     this.#onChange = onChange;
     this.#slowStart = new SlowStart(config.slowStartMs);
     this.#outlierDetector = config.ejection && new OutlierDetector(config.ejection);
-    this.#breakers = new CircuitBreakerSet(config, random, (record, change) =>
-      this.#onBreakerChange(record, change),
-    );
+    this.#random = random;
+    this.#reconfigureServiceBreaker();
   }
 
   get serviceBreaker(): BreakerState {
-    return this.#breakers.serviceState;
+    return this.#serviceBreaker?.state ?? 'CLOSED';
   }
 
   /** Returns the IDs of the instances that may be unusable, half-open or in slow start. */
@@ -111,10 +137,16 @@ export class HealthTracker {
   getState(id: string, nowMs: number): HealthState {
     const record = this.#records.get(id);
     return {
-      breaker: record?.breaker?.state ?? 'CLOSED',
+      breaker: record === undefined ? 'CLOSED' : getReportedState(record),
       ejectedForMs: record?.isEjected === true ? Math.max(0, record.ejectedUntilMs - nowMs) : 0,
       slowStartFactor: this.#slowStart.getFactor(id, nowMs),
     };
+  }
+
+  /** Returns true if the instance's latest errors are more than the others' error rate explains. */
+  hasUnusualErrors(id: string): boolean {
+    const record = this.#records.get(id);
+    return record === undefined || this.#sharedErrors.hasUnusualErrors(record);
   }
 
   /**
@@ -125,7 +157,15 @@ export class HealthTracker {
   begin(id: string, inFlightCount: number, nowMs: number, isPanic = false): Admission {
     if (this.#isFull(inFlightCount)) return 'busy';
     const record = this.#records.getOrCreate(id, nowMs);
-    if (!this.#breakers.begin(record, nowMs, isPanic)) return 'open';
+    const serviceBreaker = this.#serviceBreaker;
+    this.#onServiceChange(serviceBreaker?.tick(nowMs));
+    if (serviceBreaker?.begin(nowMs) === false) return 'open';
+    const breaker = this.#getBreaker(record);
+    if (isPanic && breaker?.isTripped === true) record.hasUnlimitedProbes = true;
+    if (breaker?.state === 'HALF_OPEN' && !breaker.begin(nowMs) && !record.hasUnlimitedProbes) {
+      serviceBreaker?.cancel(0, nowMs);
+      return 'open';
+    }
     record.inFlight++;
     this.#inFlight++;
     return 'go';
@@ -144,16 +184,13 @@ export class HealthTracker {
     this.#records.release(record);
     this.#inFlight--;
     if (result === 'cancelled') {
-      this.#breakers.cancel(record, latencyMs, nowMs);
+      record.breaker?.cancel(latencyMs, nowMs);
+      this.#serviceBreaker?.cancel(latencyMs, nowMs);
       return;
     }
-    this.#breakers.recordServiceResult(result, latencyMs, nowMs);
-    const startedAtMs = nowMs - latencyMs + ROUNDING_MS;
-    if (!record.isUp || startedAtMs < record.sinceMs) return;
-    const change = record.breaker?.end(result, latencyMs, nowMs);
-    if (change !== undefined) this.#onBreakerChange(record, change);
-    if (!(startedAtMs < record.admittedAtMs))
-      this.#detectOutlier(record, result === 'error', nowMs);
+    this.#onServiceChange(this.#serviceBreaker?.end(result, latencyMs, nowMs));
+    if (record.isUp && nowMs - latencyMs + ROUNDING_MS >= record.sinceMs)
+      this.#recordResult(record, result, latencyMs, nowMs);
   }
 
   /**
@@ -163,8 +200,9 @@ export class HealthTracker {
   tick(nowMs: number): void {
     if (this.#slowStart.tick(nowMs)) this.version++;
     if (nowMs < this.#dueMs) return;
-    this.#breakers.tick(this.#unusable, nowMs);
-    this.#onReadmitted(this.#outlierDetector?.readmitDue(nowMs), 'the ejection period has ended');
+    this.#onServiceChange(this.#serviceBreaker?.tick(nowMs));
+    for (const record of [...this.#unusable])
+      if (nowMs >= record.breaker!.nextDueMs()) this.#onOpenPeriodEnded(record, nowMs);
     const ejectedOutliers = this.#outlierDetector?.sweepIfDue(this.#records.values(), nowMs) ?? [];
     for (const { state, reason } of ejectedOutliers) this.#onEjected(state, reason);
     this.#dueMs = NEVER_MS;
@@ -190,10 +228,12 @@ export class HealthTracker {
     const { replaced, removed } = this.#records.setInstances(instances, difference);
     for (const record of replaced) this.#onTakeover(record, nowMs);
     for (const record of removed) this.#resetRecord(record, nowMs);
+    this.#sharedErrors.instanceCount = instances.length;
     this.#slowStart.setInstances(isFirst ? NO_DIFFERENCE : difference, instances.length, nowMs);
-    this.#onReadmitted(
+    this.#endEjections(
       this.#outlierDetector?.resize(instances.length, nowMs),
       'too few instances remain',
+      nowMs,
     );
     this.version++;
   }
@@ -203,7 +243,8 @@ export class HealthTracker {
     this.#config = config;
     this.#slowStart.reconfigure(config.slowStartMs);
     this.#reconfigureOutlierDetection(config.ejection, nowMs);
-    this.#breakers.reconfigure(config, this.#records.values());
+    for (const record of this.#records.values()) this.#reconfigureBreaker(record);
+    this.#reconfigureServiceBreaker();
     this.#dueMs = this.#getEarliestDueMs();
     this.version++;
   }
@@ -211,39 +252,144 @@ export class HealthTracker {
   #isFull(inFlightCount: number): boolean {
     const { limits } = this.#config;
     if (limits === undefined) return false;
-    return inFlightCount >= limits.maxRequests || this.#inFlight >= limits.maxServiceRequests;
+    const serviceCount = this.#inFlight - this.respondingCount;
+    return inFlightCount >= limits.maxRequests || serviceCount >= limits.maxServiceRequests;
   }
 
-  #detectOutlier(record: InstanceRecord, isError: boolean, nowMs: number): void {
-    if (this.#outlierDetector === undefined) return;
-    const reason = this.#outlierDetector.recordResult(record, isError, nowMs);
-    this.#scheduleBy(this.#outlierDetector.sweepAtMs);
-    if (reason !== undefined) this.#onEjected(record, reason);
+  #getBreaker(record: InstanceRecord): CircuitBreaker | undefined {
+    const config = this.#breakerConfig;
+    record.breaker ??= config && new CircuitBreaker(config, this.#random);
+    return record.breaker;
+  }
+
+  get #breakerConfig(): BreakerConfig | undefined {
+    return this.#config.breaker ?? (this.#config.ejection && EJECTION_ONLY_BREAKER);
+  }
+
+  #recordResult(
+    record: InstanceRecord,
+    result: CallResult,
+    latencyMs: number,
+    nowMs: number,
+  ): void {
+    const isError = result === 'error';
+    const endedRun = isError ? 0 : Math.min(record.errorsSinceSuccess, RUN_MAX);
+    if (!isError) this.#sharedErrors.recordSuccess(record);
+    const isShared = isError && this.#sharedErrors.recordError(record);
+    const breaker = this.#getBreaker(record);
+    if (breaker === undefined) return;
+    if (breaker.isCounting(nowMs - latencyMs)) {
+      // A short run counts only when it ends, because it may be about to remove the instance.
+      const errorCount = record.errorsSinceSuccess > RUN_MAX ? 1 : endedRun;
+      if (errorCount > 0) this.#probeEarly(errorCount, nowMs);
+      const reason = this.#outlierDetector?.recordResult(record, isError, nowMs, isShared);
+      this.#scheduleBy(this.#outlierDetector?.sweepAtMs ?? NEVER_MS);
+      if (reason !== undefined) return this.#onEjected(record, reason);
+    }
+    if (isShared) return breaker.cancel(latencyMs, nowMs);
+    const change = breaker.end(result, latencyMs, nowMs);
+    if (change?.state === 'OPEN') this.#onOpened(record, change, nowMs);
+    if (change?.state === 'CLOSED') this.#onClosed(record, change, nowMs);
+  }
+
+  /**
+   * Counts errors of an instance that stays in service. It may be overloaded, so the instance that has been
+   * out of service for the longest is probed before its time. Each such probe takes one error more
+   * than the last, so the probes of a dead instance grow with the square root of the errors.
+   */
+  #probeEarly(errorCount: number, nowMs: number): void {
+    const [record] = this.#unusable;
+    if (record === undefined) return;
+    this.#errorsSinceEarlyProbe += errorCount;
+    if (this.#errorsSinceEarlyProbe <= record.earlyProbeCount) return;
+    this.#errorsSinceEarlyProbe = 0;
+    record.earlyProbeCount++;
+    this.#startProbes(record, 'the other instances are failing too', nowMs);
+  }
+
+  #onOpenPeriodEnded(record: InstanceRecord, nowMs: number): void {
+    const reason = 'the ejection period has ended';
+    // In panic mode, an instance that returned without probes would receive all calls.
+    if (!record.isEjected || record.hasUnlimitedProbes)
+      return this.#startProbes(record, reason, nowMs);
+    this.#outlierDetector?.readmit(record, nowMs);
+    this.#endEjections([record], reason, nowMs);
+  }
+
+  #startProbes(record: InstanceRecord, readmissionReason: string, nowMs: number): void {
+    const change = record.breaker?.halfOpen(nowMs);
+    if (change === undefined) return;
+    if (!record.isEjected) return this.#report(record, 'half-opened', change.reason);
+    this.#outlierDetector?.readmit(record, nowMs);
+    this.#report(record, 'readmitted', readmissionReason);
   }
 
   #onEjected(record: InstanceRecord, reason: string): void {
+    record.isTrippedByEjection = true;
+    this.#getBreaker(record)?.openUntil(record.ejectedUntilMs);
+    this.#report(record, 'ejected', reason);
+  }
+
+  /** Handles an opened breaker. A failed probe renews an ejection if the ejection limit allows it. */
+  #onOpened(record: InstanceRecord, { reason }: BreakerChange, nowMs: number): void {
+    if (record.isTrippedByEjection && this.#outlierDetector?.eject(record, nowMs) === true)
+      return this.#onEjected(record, reason);
+    if (this.#config.breaker === undefined) return this.#resetBreaker(record, nowMs);
+    record.isTrippedByEjection = false;
+    clearCounts(record);
+    this.#report(record, 'opened', reason);
+  }
+
+  /**
+   * Handles a closed breaker. The first instance to recover from a shared outage would receive all
+   * calls, so all others are probed too.
+   */
+  #onClosed(record: InstanceRecord, { reason }: BreakerChange, nowMs: number): void {
+    const { isTrippedByEjection } = record;
+    this.#markInService(record);
+    if (!isTrippedByEjection) this.#report(record, 'closed', reason);
+    for (const other of [...this.#unusable])
+      this.#startProbes(other, 'another instance has recovered', nowMs);
+  }
+
+  /** Returns instances to service without probes, after the outlier detector has readmitted them. */
+  #endEjections(records: readonly InstanceRecord[] = [], reason: string, nowMs: number): void {
+    for (const record of records) this.#resetBreaker(record, nowMs);
+    for (const record of records) this.#report(record, 'readmitted', reason);
+  }
+
+  #resetBreaker(record: InstanceRecord, nowMs: number): void {
+    record.breaker?.reset(nowMs);
+    this.#markInService(record);
+  }
+
+  #markInService(record: InstanceRecord): void {
+    record.isTrippedByEjection = false;
+    record.earlyProbeCount = 0;
+    record.ejectedUntilMs = 0;
     this.#updateIndexes(record);
-    this.#scheduleBy(record.ejectedUntilMs);
-    this.#onChange({ id: record.id, type: 'ejected', reason });
   }
 
-  #onReadmitted(records: readonly InstanceRecord[] = [], reason: string): void {
-    for (const record of records) {
-      this.#updateIndexes(record);
-      this.#onChange({ id: record.id, type: 'readmitted', reason });
-    }
+  #report(record: InstanceRecord, type: HealthChange['type'], reason: string): void {
+    this.#updateIndexes(record);
+    this.#scheduleBy(record.breaker?.nextDueMs() ?? NEVER_MS);
+    this.#onChange({ id: record.id, type, reason });
   }
 
-  /** Handles a circuit breaker state change. `record` is undefined for the service-wide breaker. */
-  #onBreakerChange(record: InstanceRecord | undefined, { state, reason }: BreakerChange): void {
-    if (record !== undefined) this.#updateIndexes(record);
-    this.#scheduleBy(this.#breakers.nextDueMs(record === undefined ? [] : [record]));
-    this.#onChange({ id: record?.id, type: EVENT_TYPE_BY_STATE[state], reason });
+  #onServiceChange(change: BreakerChange | undefined): void {
+    if (change === undefined) return;
+    this.#scheduleBy(this.#serviceBreaker?.nextDueMs() ?? NEVER_MS);
+    this.#onChange({
+      id: undefined,
+      type: EVENT_TYPE_BY_STATE[change.state],
+      reason: change.reason,
+    });
   }
 
   #updateIndexes(record: InstanceRecord): void {
     const state = record.breaker?.state;
-    this.#setMembership(record, this.#unusable, record.isEjected || state === 'OPEN');
+    if (state !== 'HALF_OPEN') record.hasUnlimitedProbes = false;
+    this.#setMembership(record, this.#unusable, state === 'OPEN');
     this.#setMembership(record, this.#halfOpen, state === 'HALF_OPEN');
   }
 
@@ -259,20 +405,23 @@ export class HealthTracker {
   }
 
   #getEarliestDueMs(): number {
-    const ejectionsMs = this.#outlierDetector?.nextDueMs() ?? NEVER_MS;
-    return Math.min(ejectionsMs, this.#breakers.nextDueMs(this.#unusable));
+    let dueMs = this.#outlierDetector?.sweepAtMs ?? NEVER_MS;
+    for (const { breaker } of this.#unusable) dueMs = Math.min(dueMs, breaker!.nextDueMs());
+    return Math.min(dueMs, this.#serviceBreaker?.nextDueMs() ?? NEVER_MS);
   }
 
   #onTakeover(record: InstanceRecord, nowMs: number): void {
-    const { isEjected, breaker } = record;
+    const { isEjected } = record;
+    const state = getReportedState(record);
     this.#resetRecord(record, nowMs);
     const reason = 'another server took over the instance ID';
-    if (isEjected) this.#onChange({ id: record.id, type: 'readmitted', reason });
-    if (breaker?.isTripped === true) this.#onChange({ id: record.id, type: 'closed', reason });
+    if (isEjected) this.#report(record, 'readmitted', reason);
+    if (state !== 'CLOSED') this.#report(record, 'closed', reason);
   }
 
   #resetRecord(record: InstanceRecord, nowMs: number): void {
     this.#outlierDetector?.remove(record);
+    this.#sharedErrors.remove(record);
     this.#unusable.delete(record);
     this.#halfOpen.delete(record);
     resetHealth(record, nowMs);
@@ -283,207 +432,40 @@ export class HealthTracker {
     if (config !== undefined) {
       outlierDetector?.reconfigure(config);
       this.#outlierDetector ??= new OutlierDetector(config);
-      this.#onReadmitted(
+      this.#endEjections(
         this.#outlierDetector.resize(this.#instances?.length ?? 0, nowMs),
         'the ejection limit was lowered',
+        nowMs,
       );
       return;
     }
     this.#outlierDetector = undefined;
     const ejectedRecords = [...this.#unusable].filter(({ isEjected }) => isEjected);
     for (const record of this.#records.values()) outlierDetector?.readmit(record, nowMs);
-    this.#onReadmitted(ejectedRecords, 'outlier detection was disabled');
+    this.#endEjections(ejectedRecords, 'outlier detection was disabled', nowMs);
+  }
+
+  #reconfigureBreaker(record: InstanceRecord): void {
+    const { breaker, ejection } = this.#config;
+    const config = this.#breakerConfig;
+    const isReported = getReportedState(record) !== 'CLOSED';
+    const isCauseDisabled = record.isTrippedByEjection ? !ejection : isReported && !breaker;
+    if (config !== undefined && !isCauseDisabled) return record.breaker?.reconfigure(config);
+    record.breaker = undefined;
+    this.#markInService(record);
+    if (isReported) this.#report(record, 'closed', BREAKERS_DISABLED);
+  }
+
+  #reconfigureServiceBreaker(): void {
+    const config = this.#config.serviceBreaker;
+    const breaker = this.#serviceBreaker;
+    this.#serviceBreaker = config && (breaker ?? new CircuitBreaker(config, this.#random));
+    if (config !== undefined) breaker?.reconfigure(config);
+    else if (breaker?.isTripped)
+      this.#onServiceChange({ state: 'CLOSED', reason: BREAKERS_DISABLED });
   }
 }
 
-/** Minimum slow-start weight factor, the same as in Envoy. */
-const SLOW_START_FACTOR_MIN = 0.1;
-/**
- * Interval between weight updates during slow start. Twenty steps in ten seconds give a smooth
- * ramp.
- */
-const STEP_MS = 500;
-
-/**
- * Slow start: ramps a new instance from 10% to 100% of its weight. An instance is new when it
- * becomes UP or when another server takes over its ID. Invariant: only UP instances are ramping,
- * and none if slow start is disabled.
- */
-class SlowStart {
-  #slowStartMs: number;
-  /** Start time of the ramp for each instance in slow start, by ID. */
-  readonly #rampStartById = new Map<string, number>();
-  /** Number of instances in the latest list. */
-  #upCount = 0;
-  #nextStepMs = Number.POSITIVE_INFINITY;
-
-  constructor(slowStartMs: number) {
-    this.#slowStartMs = slowStartMs;
-  }
-
-  get rampingIds(): Iterable<string> {
-    return this.#rampStartById.keys();
-  }
-
-  /**
-   * Sets the slow-start window. Instances that already exist when it is enabled keep their full
-   * weight.
-   */
-  reconfigure(slowStartMs: number): void {
-    this.#slowStartMs = slowStartMs;
-    if (slowStartMs > 0) return;
-    this.#rampStartById.clear();
-    this.#arm(Number.POSITIVE_INFINITY);
-  }
-
-  /** Applies a list change. `upCount` is the new total number of instances. */
-  setInstances(diff: ListDiff<Instance>, upCount: number, nowMs: number): void {
-    this.#upCount = upCount;
-    if (this.#slowStartMs === 0) return;
-    const departedById = indexById(diff.removed);
-    for (const instance of diff.added) {
-      const previousInstance = departedById.get(instance.id);
-      departedById.delete(instance.id);
-      if (!isSameServer(instance, previousInstance)) this.#rampStartById.set(instance.id, nowMs);
-    }
-    for (const id of departedById.keys()) this.#rampStartById.delete(id);
-    this.#arm(Math.min(this.#nextStepMs, nowMs + STEP_MS));
-  }
-
-  /**
-   * Returns the instance's weight factor, from 0.1 to 1. If all instances are new, none is
-   * throttled and the factor is 1.
-   */
-  getFactor(id: string, nowMs: number): number {
-    if (this.#rampStartById.size === 0 || this.#rampStartById.size >= this.#upCount) return 1;
-    const sinceMs = this.#rampStartById.get(id);
-    if (sinceMs === undefined) return 1;
-    return Math.min(1, Math.max(SLOW_START_FACTOR_MIN, (nowMs - sinceMs) / this.#slowStartMs));
-  }
-
-  /** Advances the ramp if a step is due. Returns true if weights have changed. */
-  tick(nowMs: number): boolean {
-    if (nowMs < this.#nextStepMs) return false;
-    for (const [id, sinceMs] of this.#rampStartById) {
-      if (nowMs - sinceMs >= this.#slowStartMs) this.#rampStartById.delete(id);
-    }
-    this.#arm(nowMs + STEP_MS);
-    return true;
-  }
-
-  nextDueMs(): number {
-    return this.#nextStepMs;
-  }
-
-  #arm(stepMs: number): void {
-    this.#nextStepMs = this.#rampStartById.size > 0 ? stepMs : Number.POSITIVE_INFINITY;
-  }
-}
-
-/**
- * Health state of one instance. A record is created on the first call rather than at registration,
- * and removed once the instance is gone and its last call has ended. Invariant: every record's
- * instance is listed or has in-flight calls.
- */
-export interface InstanceRecord extends OutlierState {
-  readonly id: string;
-  /**
-   * Time at which the current server took over the ID. Calls that started earlier went to its
-   * predecessor.
-   */
-  sinceMs: number;
-  inFlight: number;
-  breaker: CircuitBreaker | undefined;
-}
-
-export class InstanceRecords {
-  readonly #byId = new Map<string, InstanceRecord>();
-
-  get(id: string): InstanceRecord | undefined {
-    return this.#byId.get(id);
-  }
-
-  values(): IterableIterator<InstanceRecord> {
-    return this.#byId.values();
-  }
-
-  /**
-   * Returns the instance's health record, creating it on the first call. A new record assumes that
-   * the instance is UP, because the load balancer has just picked it.
-   */
-  getOrCreate(id: string, nowMs: number): InstanceRecord {
-    const existingRecord = this.#byId.get(id);
-    if (existingRecord !== undefined) return existingRecord;
-    const record: InstanceRecord = Object.assign(createOutlierState(nowMs), {
-      id,
-      sinceMs: Number.NEGATIVE_INFINITY,
-      inFlight: 0,
-      breaker: undefined,
-    });
-    this.#byId.set(id, record);
-    return record;
-  }
-
-  /**
-   * Ends an in-flight call, and deletes the health record if it was the last call to an instance
-   * that has left the service.
-   */
-  release(record: InstanceRecord): void {
-    record.inFlight--;
-    if (record.inFlight === 0 && !record.isUp) this.#byId.delete(record.id);
-  }
-
-  /**
-   * Applies a list change. Returns the records whose ID another server took over (`replaced`) and
-   * those that left the list (`removed`).
-   */
-  setInstances(instances: readonly Instance[], diff: ListDiff<Instance>) {
-    const departedById = indexById(diff.removed);
-    const replaced: InstanceRecord[] = [];
-    for (const instance of diff.added) {
-      const previousInstance = departedById.get(instance.id);
-      departedById.delete(instance.id);
-      const record = this.#byId.get(instance.id);
-      if (record === undefined) continue;
-      record.isUp = true;
-      if (previousInstance !== undefined && !isSameServer(instance, previousInstance))
-        replaced.push(record);
-    }
-    const removed = this.#markUnlisted(departedById.keys());
-    // A call may have created a record for an instance that had already left the list.
-    if (this.#byId.size > instances.length)
-      removed.push(...this.#markUnlisted(this.#findMissingIds(instances)));
-    return { replaced, removed };
-  }
-
-  #markUnlisted(ids: Iterable<string>): InstanceRecord[] {
-    const removed: InstanceRecord[] = [];
-    for (const id of ids) {
-      const record = this.#byId.get(id);
-      if (record === undefined) continue;
-      record.isUp = false;
-      removed.push(record);
-      if (record.inFlight === 0) this.#byId.delete(id);
-    }
-    return removed;
-  }
-
-  #findMissingIds(instances: readonly Instance[]): string[] {
-    const instancesById = indexById(instances);
-    const listedRecords = [...this.#byId.values()].filter(({ isUp }) => isUp);
-    return listedRecords.map(({ id }) => id).filter((id) => !instancesById.has(id));
-  }
-}
-
-/**
- * Resets an instance's health record when it leaves or another server takes over its ID, because
- * the old server's health does not apply to a new one.
- */
-function resetHealth(record: InstanceRecord, nowMs: number): void {
-  const { isUp } = record;
-  Object.assign(record, createOutlierState(nowMs), { isUp, sinceMs: nowMs, breaker: undefined });
-}
-
-function indexById(instances: readonly Instance[]): Map<string, Instance> {
-  return new Map(instances.map((instance) => [instance.id, instance]));
+function getReportedState({ breaker, isTrippedByEjection }: InstanceRecord): BreakerState {
+  return breaker === undefined || isTrippedByEjection ? 'CLOSED' : breaker.state;
 }

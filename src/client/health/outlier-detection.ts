@@ -1,7 +1,8 @@
 /**
- * Outlier detection, as in Envoy: temporarily ejects instances that have consecutive errors or a
- * poor success rate compared with the others. Invariant: the number of ejected UP instances never
- * exceeds `getMaxEjected`, so at least one always remains. Time is injected.
+ * Outlier detection, as in Envoy: decides which instances are ejected, for consecutive errors or a
+ * poor success rate compared with the others, and for how long. The instance's circuit breaker ends
+ * the ejection. Invariant: the number of ejected UP instances never exceeds `getMaxEjected`, so at
+ * least one always remains. Time is injected.
  */
 import type { EjectionConfig } from '../balancers/config.js';
 
@@ -24,10 +25,7 @@ export interface OutlierState {
    * without one.
    */
   ejectionCount: number;
-  /**
-   * Time at which the instance was added or last readmitted. Calls that started earlier are
-   * ignored.
-   */
+  /** Time at which the instance was added or last readmitted. */
   admittedAtMs: number;
 }
 
@@ -47,6 +45,12 @@ export function createOutlierState(nowMs: number): OutlierState {
     ejectionCount: 0,
     admittedAtMs: nowMs,
   };
+}
+
+export function clearCounts(state: OutlierState): void {
+  state.consecutiveErrorCount = 0;
+  state.calls = 0;
+  state.errors = 0;
 }
 
 /**
@@ -83,26 +87,23 @@ export class OutlierDetector<T extends OutlierState> {
     this.sweepAtMs = Number.POSITIVE_INFINITY;
   }
 
-  /** Records a call's result. Returns the reason if this ejected the instance. */
-  recordResult(state: T, isError: boolean, nowMs: number): string | undefined {
+  /**
+   * Records a call's result. Returns the reason if this ejected the instance. An error that the
+   * instances share counts only toward the rates.
+   */
+  recordResult(state: T, isError: boolean, nowMs: number, isShared = false): string | undefined {
     if (state.isEjected) return undefined;
     this.#armSweep(nowMs);
     state.calls++;
     if (isError) state.errors++;
+    if (isShared) return undefined;
     state.consecutiveErrorCount = isError ? state.consecutiveErrorCount + 1 : 0;
     const { consecutiveErrors } = this.#config;
     if (!isError || consecutiveErrors === 0 || state.consecutiveErrorCount < consecutiveErrors)
       return undefined;
-    return this.#eject(state, nowMs)
+    return this.eject(state, nowMs)
       ? `${state.consecutiveErrorCount} consecutive errors`
       : undefined;
-  }
-
-  /** Readmits and returns the instances whose ejection period has ended. */
-  readmitDue(nowMs: number): T[] {
-    const dueStates = [...this.#ejected].filter(({ ejectedUntilMs }) => nowMs >= ejectedUntilMs);
-    for (const state of dueStates) this.readmit(state, nowMs);
-    return dueStates;
   }
 
   /** Runs the periodic success rate sweep if it is due. Returns the instances that it ejected. */
@@ -112,7 +113,7 @@ export class OutlierDetector<T extends OutlierState> {
     const allStates = [...states];
     const eligibleStates = allStates.filter(({ isUp, isEjected }) => isUp && !isEjected);
     const outlierList = findOutliers(eligibleStates, this.#config);
-    const ejectedOutliers = outlierList.filter(({ state }) => this.#eject(state, nowMs));
+    const ejectedOutliers = outlierList.filter(({ state }) => this.eject(state, nowMs));
     for (const state of allStates) {
       state.calls = 0;
       state.errors = 0;
@@ -142,21 +143,12 @@ export class OutlierDetector<T extends OutlierState> {
     this.remove(state);
     state.isEjected = false;
     state.admittedAtMs = nowMs;
-    state.consecutiveErrorCount = 0;
-    state.calls = 0;
-    state.errors = 0;
+    clearCounts(state);
   }
 
   /** Removes an instance from the ejected set, for example because it was deregistered. */
   remove(state: T): void {
     if (this.#ejected.delete(state) && state.isUp) this.#ejectedUpCount--;
-  }
-
-  /** Returns the time of the next sweep or readmission, or Infinity if there is none. */
-  nextDueMs(): number {
-    let dueMs = this.sweepAtMs;
-    for (const { ejectedUntilMs } of this.#ejected) dueMs = Math.min(dueMs, ejectedUntilMs);
-    return dueMs;
   }
 
   #armSweep(nowMs: number): void {
@@ -165,14 +157,21 @@ export class OutlierDetector<T extends OutlierState> {
     if (deviations > 0 || failurePercent > 0) this.sweepAtMs = nowMs + sweepMs;
   }
 
-  #eject(state: T, nowMs: number): boolean {
+  /**
+   * Ejects an instance, unless the ejection limit is reached. If it was readmitted early, its last
+   * ejection continues.
+   */
+  eject(state: T, nowMs: number): boolean {
     const { maxPercent, sweepMs, baseMs, maxMs } = this.#config;
     if (!state.isUp || this.#ejectedUpCount >= getMaxEjected(this.#instanceCount, maxPercent))
       return false;
-    const healthyIntervals = Math.max(0, Math.floor((nowMs - state.admittedAtMs) / sweepMs));
-    state.ejectionCount = Math.max(0, state.ejectionCount - healthyIntervals) + 1;
+    if (nowMs >= state.ejectedUntilMs) {
+      const healthyIntervals = Math.max(0, Math.floor((nowMs - state.admittedAtMs) / sweepMs));
+      state.ejectionCount = Math.max(0, state.ejectionCount - healthyIntervals) + 1;
+      const durationMs = Math.min(baseMs * state.ejectionCount, Math.max(baseMs, maxMs));
+      state.ejectedUntilMs = nowMs + durationMs;
+    }
     state.isEjected = true;
-    state.ejectedUntilMs = nowMs + Math.min(baseMs * state.ejectionCount, Math.max(baseMs, maxMs));
     this.#ejected.add(state);
     this.#ejectedUpCount++;
     return true;
@@ -192,9 +191,16 @@ export function findOutliers<T extends Counts>(
   const eligibleStates = states.filter(({ calls }) => calls >= config.minRequests);
   if (eligibleStates.length < config.minInstances) return [];
   const successThreshold = getSuccessThreshold(eligibleStates, config.deviations);
+  const total = { calls: 0, errors: 0 };
+  for (const { calls, errors } of eligibleStates) {
+    total.calls += calls;
+    total.errors += errors;
+  }
   const outlierList: Outlier<T>[] = [];
   for (const state of eligibleStates.sort((a, b) => getSuccessRate(a) - getSuccessRate(b))) {
-    const reason = checkSuccessRate(state, successThreshold) ?? checkFailureRate(state, config);
+    const reason =
+      (exceedsChance(state, total) ? checkSuccessRate(state, successThreshold) : undefined) ??
+      checkFailureRate(state, config);
     if (reason !== undefined) outlierList.push({ state, reason });
   }
   return outlierList;
@@ -212,6 +218,19 @@ function getSuccessThreshold(eligibleStates: readonly Counts[], deviations: numb
   let sumOfSquares = 0;
   for (const counts of eligibleStates) sumOfSquares += (getSuccessRate(counts) - mean) ** 2;
   return mean - deviations * Math.sqrt(sumOfSquares / eligibleStates.length);
+}
+
+/** The standard errors by which an instance's error count must exceed its part of all errors. */
+const STANDARD_ERRORS_MIN = 4;
+
+/**
+ * Returns true if an instance has more errors than chance explains. The deviation from the mean does
+ * not show that: a single error is two standard deviations among five instances.
+ */
+function exceedsChance({ calls, errors }: Counts, total: Counts): boolean {
+  const rate = total.errors / total.calls;
+  const variance = calls * rate * (1 - rate) * (1 - calls / total.calls);
+  return errors - calls * rate > STANDARD_ERRORS_MIN * Math.sqrt(variance);
 }
 
 function checkSuccessRate(counts: Counts, successThreshold: number): string | undefined {

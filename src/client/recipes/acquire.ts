@@ -7,7 +7,7 @@ import { sleep, withTimeout } from '../../common/lib/time/timeout.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError } from '../core/errors.js';
-import type { AuthErrorTracker } from '../core/log.js';
+import { type AuthErrorTracker, toTransientLog } from '../core/log.js';
 import { validateTimeout } from '../core/validate-arguments.js';
 import type { Bytes, LockOptions } from '../types.js';
 import { checkSameLimit, type QueueConfig } from './blockers.js';
@@ -131,7 +131,8 @@ function planRejoin(
     return REJECTED_REJOIN_DELAY_MS;
   const isPlaceLost = isTransient(error) || error.code === 'NO_NODE';
   if (!isPlaceLost && !hasJoinedQueue) return undefined;
-  deps.log.warn({ path, error }, 'lost the place in the queue; rejoining at the back');
+  const log = isPlaceLost ? toTransientLog(deps.log) : deps.log;
+  log.warn({ path, error }, 'lost the place in the queue; rejoining at the back');
   return isPlaceLost ? RETRY_DELAY_MS : REJECTED_REJOIN_DELAY_MS;
 }
 
@@ -248,7 +249,7 @@ export class AcquiredLock {
   /** Like `release`, but logs a failure instead of rejecting. */
   async releaseQuietly(): Promise<void> {
     await this.release().catch((error) => {
-      this.#deps.log.warn(
+      toTransientLog(this.#deps.log).warn(
         { path: this.queueNode.path, error },
         'the cluster did not confirm the lock release',
       );

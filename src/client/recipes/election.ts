@@ -4,9 +4,9 @@
 import { sleep } from '../../common/lib/time/timeout.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
-import { createSharedDeadline } from '../core/deadline.js';
+import { createSharedDeadline, onAbort } from '../core/deadline.js';
 import { abortedError, clientClosedError } from '../core/errors.js';
-import { AuthErrorTracker } from '../core/log.js';
+import { AuthErrorTracker, toTransientLog } from '../core/log.js';
 import { createAbortableIterator, ObservableValue } from '../core/observable.js';
 import { checkFunction, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
@@ -72,7 +72,10 @@ async function runElected<T>(
       if (outcome.status === 'rejected') throw outcome.reason;
       return outcome.value;
     }
-    deps.log.warn({ error: leadership.signal.reason }, 'leadership lost; campaigning again');
+    toTransientLog(deps.log).warn(
+      { error: leadership.signal.reason },
+      'leadership lost; campaigning again',
+    );
     await sleep(deps.time, RECAMPAIGN_DELAY_MS, signal);
     if (signal?.aborted === true) throw abortedError(signal);
   }
@@ -83,11 +86,22 @@ async function runAsLeader<T>(
   fn: (leaderContext: api.LeaderContext) => Promise<T>,
   callerSignal: AbortSignal | undefined,
 ): Promise<T> {
-  const signal =
-    callerSignal === undefined
-      ? leadershipSignal
-      : AbortSignal.any([leadershipSignal, callerSignal]);
-  return fn({ signal, fencingToken, set });
+  if (callerSignal === undefined) return fn({ signal: leadershipSignal, fencingToken, set });
+  // A signal of `AbortSignal.any` that has a listener lives as long as the caller's signal.
+  const controller = new AbortController();
+  const follow = (source: AbortSignal): (() => void) => {
+    const abort = (): void => controller.abort(source.reason);
+    if (source.aborted) abort();
+    return onAbort(source, abort);
+  };
+  // This lasts until the release, which thereby stops work that the function has left running.
+  follow(leadershipSignal);
+  const stopFollowingCaller = follow(callerSignal);
+  try {
+    return await fn({ signal: controller.signal, fencingToken, set });
+  } finally {
+    stopFollowingCaller();
+  }
 }
 
 function toLeadership(heldLock: AcquiredLock): api.Leadership {

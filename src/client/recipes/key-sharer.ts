@@ -14,7 +14,7 @@ import { sleep } from '../../common/lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import { lastPathSegment } from '../../common/model/path.js';
 import { onAbort } from '../core/deadline.js';
-import type { AuthErrorTracker } from '../core/log.js';
+import { type AuthErrorTracker, toTransientLog } from '../core/log.js';
 import { createTickScheduler } from '../core/timers.js';
 import { KEYS_PER_WRITE_MAX } from '../limits.js';
 import type { GroupKey, OwnedKey, SessionTransaction } from '../types.js';
@@ -23,6 +23,7 @@ import type { GroupView, OwnedNode } from './group-view.js';
 import type { Holder } from './holders.js';
 import {
   createContainers,
+  isTransient,
   nodeDeletedError,
   type QueueNode,
   RETRY_DELAY_MS,
@@ -267,8 +268,9 @@ export class KeySharer<Key extends GroupKey> {
     const code = isRollcallError(error) ? error.code : 'INTERNAL';
     const isConflict = code === 'NODE_EXISTS' || code === 'GUARD_FAILED';
     if (isConflict || node.signal.aborted || authErrors.recordIfAuthError(error)) return;
+    const log = isTransient(error) ? toTransientLog(deps.log) : deps.log;
     if (code !== this.#lastErrorCode)
-      deps.log.warn({ path: view.path, error }, 'cannot update the keys of a group; retrying');
+      log.warn({ path: view.path, error }, 'cannot update the keys of a group; retrying');
     this.#lastErrorCode = code;
   }
 

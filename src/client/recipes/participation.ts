@@ -8,6 +8,7 @@ import { sleep } from '../../common/lib/time/timeout.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { lastPathSegment } from '../../common/model/path.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
+import { toTransientLog } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import { checkFunction, checkOptions, checkSignal } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
@@ -113,7 +114,10 @@ export class GroupParticipation implements api.Participation {
       released = this.#release(place);
       if (signal.aborted) break;
       const error = queueNode.signal.reason;
-      log.warn({ path: this.#view.path, error }, 'lost the place in the group; rejoining');
+      toTransientLog(log).warn(
+        { path: this.#view.path, error },
+        'lost the place in the group; rejoining',
+      );
       await sleep(time, RETRY_DELAY_MS, signal);
       place = await this.#rejoin();
     }

@@ -22,11 +22,16 @@ export function preparePeriodicChecks(
   }: Pick<CheckMonitorOptions, 'random' | 'timers'> & { readonly log: api.ClientLogger },
 ): (service: string, target: ResolvedTarget, options: api.RegisterOptions) => PeriodicChecks {
   validatePeriodicChecks(checks, otherChecks);
-  return (service, { fields, adapter, boundAddress, boundPort }, { advertise }) => {
+  return (
+    service,
+    { fields, adapter, boundAddress, boundPort },
+    { advertise, static: isStatic },
+  ) => {
     let registered: ServiceRegistration | undefined;
     const monitor = new CheckMonitor({
       ...deps,
       checks,
+      isStatic,
       getEndpoint: () => {
         const instance = registered?.revision ? registered.instance : fields;
         if (instance !== fields && advertise === undefined) return instance;

@@ -13,6 +13,7 @@ import { isRejection } from '../../common/model/registration-errors.js';
 import type { AnnounceHostOptions, PruneResumedOptions } from '../api/internal.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
+import { isAuthError } from '../core/log.js';
 import type { ObservableValue } from '../core/observable.js';
 import { type SessionConfig, UnconfirmedSessions } from '../core/session.js';
 import { checkName, checkTimeout } from '../core/validate-arguments.js';
@@ -226,13 +227,11 @@ export class Registrations {
     this.#deps.log.warn({ service, id, address, member }, text);
   }
 
-  /**
-   * Warns once for each cause, however many instances and attempts fail. An outage has several error
-   * codes, which count as one cause.
-   */
+  /** An outage has several error codes, which count as one cause. */
   readonly #warnOfFailure = (service: string, error: RollcallError): void => {
     const cause = isRejection(error) ? error.code : 'UNAVAILABLE';
-    if (this.#warnedCauses.has(cause)) return;
+    // A refusal of the client is logged where it is tracked.
+    if (this.#warnedCauses.has(cause) || isAuthError(error)) return;
     this.#warnedCauses.add(cause);
     this.#deps.emitWarning?.(`cannot register an instance of ${service}: ${error.message}`);
   };

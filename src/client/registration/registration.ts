@@ -17,13 +17,14 @@ import {
 import type { Random, Time } from '../../common/lib/environment.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { canRecheck } from '../../common/model/health-check.js';
 import type { Instance, InstanceState } from '../../common/model/instance.js';
 import { DRAIN_WAIT_MS_MIN, SESSION_TIMEOUT_MS_DEFAULT } from '../../common/model/limits.js';
 import { isTransient, toRollcallError } from '../../common/model/registration-errors.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError, waitTimeoutError } from '../core/errors.js';
-import { AuthErrorTracker } from '../core/log.js';
+import { AuthErrorTracker, toTransientLog } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import { checkOptions, checkSignal, checkText, checkTimeout } from '../core/validate-arguments.js';
 import type { TreeWatch } from '../core/watch.js';
@@ -79,6 +80,8 @@ export class ServiceRegistration implements api.Registration {
     state: 'REGISTERING',
     error: undefined,
   });
+  /** The last annotation `recheckRevision` of the instance, or 0. */
+  readonly #recheckRevision = new ObservableValue(0);
   readonly #endSignal = new EndSignal();
   readonly #claim: IdClaim;
   readonly #changes: PendingChanges;
@@ -231,6 +234,11 @@ export class ServiceRegistration implements api.Registration {
   ): Promise<Instance> {
     if (options?.isPeriodic) this.#periodicCheckIds.add(update.id);
     return this.#change({ apply: (state) => withCheckResult(state, update) }, options);
+  }
+
+  onRecheck(listener: (revision: number) => void): void {
+    this.#recheckRevision.listen(() => listener(this.#recheckRevision.value));
+    if (this.#recheckRevision.value > 0) listener(this.#recheckRevision.value);
   }
 
   async removeCheck(id: string, options?: api.CallOptions): Promise<Instance> {
@@ -615,7 +623,7 @@ export class ServiceRegistration implements api.Registration {
       this.#listeners.push(state.listen(onSessionState), mayHaveExpired.listen(onSessionState));
     const registerResult = { ...this.#registered!, clusterEpoch: this.#clusterEpoch };
     const listener: InstanceNodeListener = {
-      onChanged: (registerResult) => this.#onWritten(registerResult),
+      onChanged: (registerResult) => this.#onNodeChanged(registerResult),
       onMissing: () => this.#onLost(),
       onReplaced: (reason, replacingInstance) => this.#onReplaced(reason, replacingInstance),
       onDeregistered: (reason) => void this.#end('DEREGISTERED', reason),
@@ -636,7 +644,7 @@ export class ServiceRegistration implements api.Registration {
     const { service, id } = this;
     this.#claim.takeNextId();
     const fields = { service, id, next: this.id };
-    this.#deps.log.warn(
+    toTransientLog(this.#deps.log).warn(
       fields,
       'another server took over the instance ID; registering under the next ID',
     );
@@ -662,6 +670,19 @@ export class ServiceRegistration implements api.Registration {
     this.#publish('REPLACED');
     this.#changes.close(this.#claim.replacement);
     this.#reconcile();
+  }
+
+  #onNodeChanged(registerResult: RegisterResult): void {
+    const { overridden, checks = [], annotations } = registerResult.instance;
+    const isNewDrain = overridden && !this.instance.overridden;
+    this.#onWritten(registerResult);
+    if (annotations?.recheckRevision)
+      this.#recheckRevision.set(Number(annotations.recheckRevision));
+    // The cluster has dropped the announcement if it was at an older version at the last write.
+    if (isNewDrain && this.#written?.checks.some(canRecheck) && !checks.some(canRecheck)) {
+      this.#mustWrite = true;
+      this.#reconcile();
+    }
   }
 
   #onWritten(registerResult: RegisterResult): void {
@@ -692,7 +713,10 @@ export class ServiceRegistration implements api.Registration {
     if (address === previousAddress || !this.#isAddressDetected || this.#isEnded) return;
     const { service, id } = this;
     const fields = { service, id, address, previousAddress };
-    log.warn(fields, 'the address of this machine changed; updating the registration');
+    toTransientLog(log).warn(
+      fields,
+      'the address of this machine changed; updating the registration',
+    );
     this.#mustWrite = true;
     this.#reconcile();
   }
@@ -703,7 +727,8 @@ export class ServiceRegistration implements api.Registration {
     if (state.value === 'LOST' || state.value === 'CLOSED') return this.#onLost();
     if (mayHaveExpired.value) {
       const { service, id } = this;
-      if (!this.#isLost) this.#deps.log.warn({ service, id }, 'registration may have expired');
+      if (!this.#isLost)
+        toTransientLog(this.#deps.log).warn({ service, id }, 'registration may have expired');
       return this.#publish('REGISTERING');
     }
     const isResumed = state.value === 'CONNECTED' && this.state !== 'REGISTERED';
@@ -718,7 +743,7 @@ export class ServiceRegistration implements api.Registration {
     this.#stopListening();
     if (!this.#isLost) {
       const { service, id } = this;
-      this.#deps.log.warn(
+      toTransientLog(this.#deps.log).warn(
         { service, id },
         'registration was lost with its session; re-registering',
       );
@@ -738,9 +763,10 @@ export class ServiceRegistration implements api.Registration {
 
   async #endOnce(finalState: FinalState, reason: RollcallError | undefined): Promise<void> {
     const { service, id } = this;
-    if (finalState !== 'CLOSED') {
-      this.#deps.log.warn({ service, id, state: finalState, error: reason }, 'registration ended');
-    }
+    // A failure has been thrown by `register`, or reported as one in the background.
+    const log = finalState === 'FAILED' ? toTransientLog(this.#deps.log) : this.#deps.log;
+    if (finalState !== 'CLOSED')
+      log.warn({ service, id, state: finalState, error: reason }, 'registration ended');
     this.#stopListening();
     this.#disconnectListener?.[Symbol.dispose]();
     this.#addressMonitor?.[Symbol.dispose]();

@@ -8,6 +8,8 @@ import type { VersionPolicy } from '../model/split.js';
 import type { RegionSelection } from './region-selection.js';
 import { isCurrentPrimary } from './roles.js';
 import { alwaysReceivesTraffic, isRoutable, route } from './routing.js';
+import { formatVersionTag } from './traffic-split.js';
+import { getPool } from './version-policy.js';
 
 const PRIMARY_LOSS = 'would have no primary until another instance is promoted';
 
@@ -24,6 +26,8 @@ export function isExcessiveLoss(loss: Readonly<Record<'instances' | 'leaving', n
 export interface ServiceDrain {
   readonly service: string;
   readonly versions: VersionPolicy | undefined;
+  /** Whether the new version of a split can replace the old one, as before cluster version 14. */
+  readonly countsCanary: boolean;
   /** The instances to drain, as they are before the drain. */
   readonly drained: readonly Instance[];
   /** The service's other instances. They are read only as far as necessary. */
@@ -35,8 +39,8 @@ export interface ServiceDrain {
 /**
  * Returns why a drain needs the operator's confirmation, or undefined if a healthy instance that
  * receives traffic now goes on doing so. Routing would fall back to a suspect, to weight 0 or to the
- * idle version of a split, but none of those is known to be able to take the traffic. Callers of a
- * primary have no fallback at all.
+ * other version of a split, but none of those is known to be able to take the traffic. Only the old
+ * version may replace a canary. Callers of a primary have no fallback at all.
  */
 export function findCapacityLoss(drain: ServiceDrain): string | undefined {
   const loss = findLocalLoss(drain);
@@ -54,9 +58,15 @@ function findLocalLoss(drain: ServiceDrain): string | undefined {
   const remaining = primary === undefined ? drain.others : [...drain.others];
   if (primary !== undefined && !hasSuccessor(primary, [...remaining]))
     return `${service} ${PRIMARY_LOSS}`;
+  const isCanary = (instance: Instance) => getPool(instance, versions) === 'canary';
+  const canReplace = (replaced: readonly Instance[]) => {
+    const acceptsCanary = drain.countsCanary || replaced.every(isCanary);
+    return (instance: Instance) => acceptsCanary || !isCanary(instance);
+  };
+  const isReplacement = canReplace(drained);
   const others: Instance[] = [];
   for (const instance of remaining) {
-    if (alwaysReceivesTraffic(instance, versions)) return undefined;
+    if (alwaysReceivesTraffic(instance, versions) && isReplacement(instance)) return undefined;
     others.push(instance);
   }
   const before = new Set(route([...drained, ...others], versions).endpoints);
@@ -65,7 +75,12 @@ function findLocalLoss(drain: ServiceDrain): string | undefined {
   const after = route(others, versions).endpoints;
   if (after.length === 0) return `no instance of ${service} would remain UP`;
   const healthy = after.filter(isHealthy);
-  if (!lost.some(isHealthy) || healthy.some((instance) => before.has(instance))) return undefined;
+  const [healthyLost, kept] = [lost.filter(isHealthy), healthy.filter((it) => before.has(it))];
+  if (healthyLost.length === 0 || kept.some(canReplace(healthyLost))) return undefined;
+  if (kept.length > 0) {
+    const split = versions!.split!;
+    return `${service} would be left with ${formatVersionTag(split)}, whose share is only ${split.weight} %`;
+  }
   return healthy.length === 0
     ? `only suspects of ${service} would receive traffic`
     : `all traffic of ${service} would move to instances that have weight 0 or an idle version`;

@@ -4,6 +4,7 @@
  * by saved instance lists.
  */
 import type { Instance } from '../model/instance.js';
+import type { Freshness } from '../model/reader-lag.js';
 import type { VersionPolicy } from '../model/split.js';
 import type { InstanceChange } from './instance-changes.js';
 import type { SettingsView } from './service-view.js';
@@ -67,7 +68,12 @@ export interface CatalogState {
   readonly staleMs?: number;
 }
 
-export interface CatalogWaitOptions {
+export interface CatalogReadOptions {
+  /** If true, a client that may read none of the services gets an empty catalog, not DENIED. */
+  readonly allowsEmpty?: boolean;
+}
+
+export interface CatalogWaitOptions extends CatalogReadOptions {
   /**
    * The `lastChangeRevision` that the client already has. A value above the current one comes from
    * another cluster or epoch, and the wait returns immediately.
@@ -76,8 +82,6 @@ export interface CatalogWaitOptions {
   readonly waitMs: number;
   /** Aborts the wait. */
   readonly signal?: AbortSignal | undefined;
-  /** If true, a client that may read none of the services gets an empty catalog, not DENIED. */
-  readonly allowsEmpty?: boolean;
 }
 
 /**
@@ -92,10 +96,14 @@ export interface CatalogReader<Principal> {
    * rejects with a RollcallError while nothing is known, as just after a start, or if the client
    * may not read the service. Without a leader, it returns the last known state.
    */
-  read(service: string, principal: InRegion<Principal>): Promise<ServiceState>;
+  read(
+    service: string,
+    principal: InRegion<Principal>,
+    freshness: Freshness,
+  ): Promise<ServiceState>;
   /**
    * Resolves with the service's state when it changes, or with the unchanged state when the wait
-   * times out.
+   * times out. A reader that waits has the freshness `stream`.
    */
   waitForChange(
     service: string,
@@ -106,8 +114,10 @@ export interface CatalogReader<Principal> {
    * Returns every service that the client may read, for protocols that fetch the whole catalog at
    * once.
    */
-  readAll(principal: InRegion<Principal>): Promise<CatalogState>;
+  readAll(
+    principal: InRegion<Principal>,
+    freshness: Freshness,
+    options?: CatalogReadOptions,
+  ): Promise<CatalogState>;
   waitForAnyChange(principal: InRegion<Principal>, wait: CatalogWaitOptions): Promise<CatalogState>;
-  /** Records that a reader of the whole catalog learns of changes this late, so that drains wait. */
-  recordDelay(principal: Principal, delayMs: number): void;
 }

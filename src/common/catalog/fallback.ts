@@ -56,7 +56,7 @@ export interface Fallback<T> {
  *
  * 1. They are *short* if the healthy ones are below `minimumHealthy` percent of the healthy, the
  *    timed-out and, with `failOpen`, the failing ones together.
- * 2. Timed-out ones are served if they are short, or if none is healthy and they are in `burst`.
+ * 2. Timed-out ones are served if they are short, or if none is healthy and they are in `lastResort`.
  * 3. With `failOpen`, failing ones are served if they are short or none is healthy.
  *
  * Failing ones that have never passed are left out while any other instance is healthy or failing.
@@ -64,7 +64,7 @@ export interface Fallback<T> {
 export function selectFallback<T extends Candidate>(
   candidates: readonly T[],
   { versions, minimumHealthy, failOpen }: FallbackPolicy,
-  burst: ReadonlySet<T> = new Set(),
+  lastResort: ReadonlySet<T> = new Set(),
 ): Fallback<T> {
   const withCondition = (instances: readonly T[], ...conditions: Condition[]) =>
     instances.filter((it) => conditions.includes(getCondition(it)));
@@ -82,7 +82,7 @@ export function selectFallback<T extends Candidate>(
         healthyCount * PERCENT < minimumHealthy * (healthyCount + countInstances(pool));
       if (isShort) return pool;
       if (healthyCount > 0) return [];
-      return pool.filter((it) => burst.has(it) || getCondition(it) === 'failing');
+      return pool.filter((it) => lastResort.has(it) || getCondition(it) === 'failing');
     });
   // Restored instances count as healthy for fail-open, but not when selecting timed-out ones.
   const timedOut = withCondition(selectBeside(withCondition(local, 'healthy')), 'timed_out');
@@ -121,11 +121,16 @@ export interface Suspect extends Candidate {
   readonly timedOutAt: number;
 }
 
+export interface SuspectPolicy extends FallbackPolicy {
+  /** True if servers other than the given ones can take the traffic, such as another region's. */
+  readonly hasSubstitute?: boolean;
+}
+
 /** Returns the suspects that `selectFallback` serves. `instances` is read only as far as needed. */
 export function listServedSuspects<S extends Suspect>(
   instances: Iterable<Routable>,
   suspects: readonly S[],
-  policy: FallbackPolicy,
+  policy: SuspectPolicy,
 ): readonly S[] {
   const others: Routable[] = [];
   for (const instance of instances) {
@@ -136,7 +141,8 @@ export function listServedSuspects<S extends Suspect>(
     ...ServiceCounts.groupOnce(others, policy.versions),
     ...suspects,
   ];
-  const served = new Set(selectFallback(candidates, policy, findBurstSuspects(suspects)).timedOut);
+  const lastResort = findLastResort(suspects, policy.hasSubstitute || others.some(isLocalHealthy));
+  const served = new Set(selectFallback(candidates, policy, lastResort).timedOut);
   return suspects.filter((suspect) => served.has(suspect));
 }
 
@@ -147,7 +153,8 @@ export function predictInstances(
 ): Instance[] {
   const suspects = service.suspects.map((it) => ({ ...it.instance, timedOutAt: it.timedOutAt }));
   const all = [...new Map([...service.instances, ...suspects].map((it) => [it.id, it])).values()];
-  const { timedOut, failOpen } = selectFallback(all, policy, findBurstSuspects(suspects));
+  const lastResort = findLastResort(suspects, all.some(isLocalHealthy));
+  const { timedOut, failOpen } = selectFallback(all, policy, lastResort);
   const served = new Set([...timedOut, ...failOpen]);
   return all.flatMap((it): Instance | [] => {
     if (served.has(it)) return { ...it, state: 'UP', suspect: true };
@@ -160,15 +167,25 @@ function rulesOutFallback(
   instance: Routable,
   { versions, minimumHealthy }: FallbackPolicy,
 ): boolean {
-  const isHealthy = getCondition(instance) === 'healthy' && instance.region === undefined;
-  return minimumHealthy === 0 && isHealthy && getPool(instance, versions) === 'active';
+  return (
+    minimumHealthy === 0 && isLocalHealthy(instance) && getPool(instance, versions) === 'active'
+  );
+}
+
+export function isLocalHealthy(instance: Candidate): boolean {
+  return getCondition(instance) === 'healthy' && instance.region === undefined;
 }
 
 /**
- * Returns the instances that timed out in a burst: at least `SUSPECT_BURST_MIN` of them within
- * `SUSPECT_BURST_WINDOW_MS`.
+ * Returns the suspects that are served if their versions have no healthy instance: all of them,
+ * unless there is a substitute, such as a healthy idle version. Only a burst of timeouts outranks
+ * that, because it indicates a partition, which must not release an untested version.
  */
-function findBurstSuspects<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
+function findLastResort<S extends Suspect>(
+  suspects: readonly S[],
+  hasSubstitute: boolean,
+): ReadonlySet<S> {
+  if (!hasSubstitute) return new Set(suspects);
   const sortedSuspects = suspects.toSorted((a, b) => a.timedOutAt - b.timedOutAt);
   const burstSuspects = new Set<S>();
   for (let end = SUSPECT_BURST_MIN; end <= sortedSuspects.length; end++) {

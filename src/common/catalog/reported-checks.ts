@@ -16,6 +16,7 @@ export interface CheckInput {
   readonly output?: string | undefined;
   readonly timedOut?: boolean | undefined;
   readonly connectFailed?: boolean | undefined;
+  readonly recheckRevision?: number | undefined;
 }
 
 export class ReportedChecks {
@@ -77,14 +78,20 @@ export function parseChecks(inputs: readonly CheckInput[]): CheckReport[] | Roll
 
 /** Validates one check result. Output over the limit is refused, not truncated. */
 export function parseCheck(
-  { id, kind, status, output = '', timedOut = false, connectFailed = false }: CheckInput,
+  input: CheckInput,
   defaultKind: CheckKind = 'custom',
 ): CheckReport | RollcallError {
+  const { id, kind, status, output = '', recheckRevision } = input;
+  const { timedOut = false, connectFailed = false } = input;
   if (typeof id !== 'string' || typeof output !== 'string')
     return invalidArgument('the id and the output of a check must be strings');
   if (typeof timedOut !== 'boolean' || typeof connectFailed !== 'boolean')
     return invalidArgument('timedOut and connectFailed of a check must be booleans');
-  const flags = { ...(timedOut && { timedOut }), ...(connectFailed && { connectFailed }) };
+  const flags = {
+    ...(timedOut && { timedOut }),
+    ...(connectFailed && { connectFailed }),
+    ...(recheckRevision !== undefined && { recheckRevision }),
+  };
   const check = { id, kind: kind || defaultKind, status, output, ...flags } as CheckReport;
   return validateChecks([check]) ?? check;
 }

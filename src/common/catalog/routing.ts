@@ -233,6 +233,8 @@ export interface WeightFormat {
    * would give it more than its configured traffic share.
    */
   readonly maxWeight?: number | 'none';
+  /** If true, the new version is omitted as for `'none'`, because some clients ignore the weights. */
+  readonly hasUnweightedClients?: boolean;
   /**
    * If true, the instances of a version that the policy gives no traffic are also listed,
    * with weight 0.
@@ -254,14 +256,16 @@ export interface WeightFormat {
 export function effectiveInstances<T extends Routable>(
   instances: readonly T[],
   versions: VersionPolicy | undefined,
-  { maxWeight = WEIGHT_MAX, includeIdle = false, listsWorkers = false }: WeightFormat = {},
+  format: WeightFormat = {},
 ): readonly T[] {
+  const { maxWeight = WEIGHT_MAX, includeIdle = false, listsWorkers = false } = format;
+  const { hasUnweightedClients = maxWeight === 'none' } = format;
   if (listsWorkers && !instances.some(hasPort)) return instances;
   const { endpoints, sides, isIdle } = route(instances, versions);
   const split = versions?.split;
   if (endpoints === instances && sides === undefined && instances.every(hasWeight))
     return instances;
-  const idleSide = maxWeight === 'none' && sides ? unweightedIdleSide(sides, split!) : undefined;
+  const idleSide = hasUnweightedClients && sides ? unweightedIdleSide(sides, split!) : undefined;
   const getWeight =
     sides === undefined || maxWeight === 'none'
       ? ({ weight }: T) => weight || 1

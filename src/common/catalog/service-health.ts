@@ -94,6 +94,8 @@ function reasonWithNoneUp(input: HealthInput): HealthReason {
   const { starting, draining, down, suspect, expected, lost, lastDeparture, calls } = input;
   if (suspect > 0) return 'only_suspects';
   if (expected > 0 || down > 0 || lost > 0 || areCallsFailing(calls)) return 'none_up';
+  // The outage of a service with few calls must not end just because the loss is old.
+  if (lastDeparture?.isLoss && calls.failures > 0) return 'none_up';
   const isRecent = lastDeparture !== undefined && lastDeparture.ageMs < DEPARTURE_WINDOW_MS;
   // A server in a crash loop is STARTING most of the time.
   if (starting > 0 && isRecent && lastDeparture.isLoss) return 'none_up';

@@ -42,6 +42,9 @@ export const EXPECTED_FIELD = 'expected';
  * removes such instances immediately.
  */
 export const SUSPECT_TIMEOUT_FIELD = 'suspectTimeoutMs';
+/** The shortest drain wait, for callers with a cache that no server can see. */
+export const MIN_DRAIN_WAIT_FIELD = 'minDrainWaitMs';
+const MIN_DRAIN_WAIT_RANGE: SettingRange = [0, 0, 600_000, 'count'];
 /** If on, instances that fail their checks are served while too few are healthy. Default: off. */
 export const FAIL_OPEN_FIELD = 'failOpen';
 /** The regions that may receive the traffic, in order of preference. Default: no failover. */
@@ -145,6 +148,7 @@ const FIELD_VALIDATORS: ReadonlyMap<string, FieldValidator> = new Map([
     (value) => (isCount(value) ? undefined : `an integer from 1 to ${COUNT_MAX}`),
   ],
   [SUSPECT_TIMEOUT_FIELD, createRangeValidator(SUSPECT_TIMEOUT_RANGE)],
+  [MIN_DRAIN_WAIT_FIELD, createRangeValidator(MIN_DRAIN_WAIT_RANGE)],
   [EXPECTED_FIELD, (value) => (isCount(value) ? undefined : `an integer from 1 to ${COUNT_MAX}`)],
 ]);
 
@@ -154,6 +158,7 @@ export const FIELD_NAMES: readonly string[] = [...FIELD_VALIDATORS.keys()];
 const GENERAL_FIELDS = [
   EXPECTED_FIELD,
   SUSPECT_TIMEOUT_FIELD,
+  MIN_DRAIN_WAIT_FIELD,
   FAIL_OPEN_FIELD,
   REGIONS_FIELD,
   REGION_MINIMUM_FIELD,
@@ -236,6 +241,11 @@ export function getSuspectTimeoutMs(fields: Readonly<Record<string, string>>): n
     parseNumberInRange(fields[SUSPECT_TIMEOUT_FIELD] ?? '', SUSPECT_TIMEOUT_RANGE) ??
     SUSPECT_TIMEOUT_RANGE[0]
   );
+}
+
+/** Returns the service's shortest drain wait, or 0 if that field is unset or malformed. */
+export function getMinDrainWaitMs(fields: Readonly<Record<string, string>>): number {
+  return parseNumberInRange(fields[MIN_DRAIN_WAIT_FIELD] ?? '', MIN_DRAIN_WAIT_RANGE) ?? 0;
 }
 
 /** Parses a comma-separated list of web origins, or `*`. Returns undefined if it is malformed. */

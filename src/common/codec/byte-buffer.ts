@@ -203,6 +203,13 @@ export class ByteReader {
     if (this.#offset !== this.#end) this.fail('trailing bytes');
   }
 
+  /** Reads the next byte only if it has this value, and returns whether it had. */
+  skipIf(byte: number): boolean {
+    const isNext = this.remaining > 0 && this.#bytes[this.#offset] === byte;
+    if (isNext) this.#offset++;
+    return isNext;
+  }
+
   u8(): number {
     return this.#bytes[this.#advance(1)]!;
   }

@@ -6,7 +6,9 @@
  */
 
 import type { ChangeAuthor } from '../model/audit-records.js';
+import { RECHECK_VERSION } from '../model/cluster-version.js';
 import type { Outcome } from '../model/command-outcome.js';
+import { canRecheck } from '../model/health-check.js';
 import {
   asRevision,
   asSessionId,
@@ -223,7 +225,7 @@ export function writeRowValue(row: StateRow, writer: ByteWriter): void {
       writer.raw(row.node);
       break;
     default:
-      writer.u8(ROW_FORMAT);
+      writer.u8(getRowFormat(row));
       writeRecordValue(row, writer);
       break;
   }
@@ -286,9 +288,19 @@ function expectFormat(value: ByteReader): void {
   if (value.u8() !== ROW_FORMAT) value.fail('unknown row format');
 }
 
+function getRowFormat(row: StateRow): number {
+  const extension = 'extension' in row ? row.extension : undefined;
+  return extension?.health.checks.some(canRecheck) ? RECHECK_VERSION : ROW_FORMAT;
+}
+
 function readRow(key: ByteReader, value: ByteReader): StateRow {
+  const format = value.u8();
+  const row = readRowFields(key, value);
+  return format === getRowFormat(row) ? row : value.fail('unknown row format');
+}
+
+function readRowFields(key: ByteReader, value: ByteReader): StateRow {
   const table = key.u8();
-  expectFormat(value);
   switch (table) {
     case NODE_TABLE:
       return readNodeRow(key, value);

@@ -110,7 +110,19 @@ export const CHECK_ID: Field<string> = { ...text(CHECK_ID_BYTES_MAX), validate: 
 
 export const HOST: Field<string> = { ...TEXT, validate: validateHost };
 
+/** No status has this byte, so a result without the field keeps the bytes of cluster version 13. */
+const RECHECK_PREFIX = 0x80;
+const RECHECK_REVISION: Field<number | undefined> = {
+  write: (writer, revision) => {
+    if (revision === undefined) return;
+    writer.u8(RECHECK_PREFIX);
+    writer.varint(revision);
+  },
+  read: (reader) => (reader.skipIf(RECHECK_PREFIX) ? reader.varint() : undefined),
+};
+
 const RESULT_FIELDS = {
+  recheckRevision: RECHECK_REVISION,
   status: oneOf(...CHECK_STATUSES),
   output: text(CHECK_OUTPUT_BYTES_MAX),
   timedOut: MARKER,
@@ -316,7 +328,10 @@ function validateCheckResult(result: CheckResult): string | undefined {
     return `check status must be one of ${CHECK_STATUSES.join(', ')}, got "${status}"`;
   if (hasNoResponse(result) && status !== 'critical')
     return `a check that timed out or could not connect must be critical, got "${status}"`;
-  return validateText('check output', output, CHECK_OUTPUT_BYTES_MAX);
+  return (
+    validateCount('recheckRevision', result.recheckRevision ?? 0) ??
+    validateText('check output', output, CHECK_OUTPUT_BYTES_MAX)
+  );
 }
 
 function validateCheckSpec(spec: CheckSpec): string | undefined {

@@ -355,7 +355,7 @@ export function decodeSpec(
   const tags = parseTags(json.tags);
   // A Curator client has port 0 only by mistake: it has registered before it listens.
   const state = parseState(json.state, port > 0 && json.enabled);
-  return {
+  const spec: InstanceSpec & { marker?: SuspectMarker } = {
     service,
     id,
     address,
@@ -369,9 +369,10 @@ export function decodeSpec(
     tags: payload === undefined ? tags : { ...payload.tags, ...tags },
     state: state === 'UP' && payload?.isOutOfService ? 'DOWN' : state,
     registeredAt: parseCount(json.registrationTimeUTC, 0),
-    ...(json.suspect === true && { marker: 'restored' }),
-    ...((json.suspect === 'session' || json.suspect === 'probe') && { marker: json.suspect }),
   };
+  if (json.suspect === true) spec.marker = 'restored';
+  else if (json.suspect === 'session' || json.suspect === 'probe') spec.marker = json.suspect;
+  return spec;
 }
 
 function parseCount(value: unknown, fallback: number, max = Number.MAX_VALUE): number {
@@ -396,6 +397,6 @@ function parseTags(value: unknown): Readonly<Record<string, string>> {
  * DOWN.
  */
 function parseState(state: unknown, enabled: unknown): InstanceState {
-  const knownState = INSTANCE_STATES.find((name) => name === state);
-  return knownState ?? (enabled === false ? 'DOWN' : 'UP');
+  if (INSTANCE_STATES.includes(state as InstanceState)) return state as InstanceState;
+  return enabled === false ? 'DOWN' : 'UP';
 }

@@ -11,7 +11,14 @@
 import type { CallTimesRow } from '../lib/latency-histogram.js';
 import { type ClusterEpoch, epochFromParts } from '../model/cluster-epoch.js';
 import { CHECK_STATUSES } from '../model/health-check.js';
-import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../model/id-types.js';
+import {
+  asIndex,
+  asMemberId,
+  asTerm,
+  type MemberId,
+  NO_INDEX,
+  NO_TERM,
+} from '../model/id-types.js';
 import { CHECK_ID_BYTES_MAX, PATH_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import {
   type CallCount,
@@ -27,7 +34,15 @@ import {
   type SplitReportRow,
 } from '../model/peer-messages.js';
 import type { EntryBatch, LogBatch } from '../model/raft-log.js';
-import type { Append, AppendResponse, Commit, RaftMessage } from '../model/raft-messages.js';
+import type {
+  Append,
+  AppendResponse,
+  Commit,
+  Heartbeat,
+  HeartbeatResponse,
+  RaftMessage,
+} from '../model/raft-messages.js';
+import { LAG_SCOPES, type Lag } from '../model/reader-lag.js';
 import { ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, type Field, FLAG, oneOf, text } from './command-field-codecs.js';
 import { encodeLogBatch, readLogBatch, readOffsets, SNAPSHOT, writeLengths } from './log-batch.js';
@@ -37,7 +52,7 @@ import {
   readMembershipResponse,
   readRequest,
 } from './membership.js';
-import { listOf, optional, structCodec, taggedUnionCodec } from './struct-codec.js';
+import { listOf, optional, structCodec, taggedUnionCodec, trailing } from './struct-codec.js';
 
 /** The highest peer protocol version of this build. Appended fields and types do not change it. */
 const PEER_PROTOCOL_VERSION = 9;
@@ -111,7 +126,8 @@ function readClusterEpoch(reader: ByteReader, clusterId: string): ClusterEpoch |
   );
 }
 
-const MEMBER_ID = text(64);
+const MEMBER_ID_BYTES_MAX = 64;
+const MEMBER_ID = text(MEMBER_ID_BYTES_MAX);
 const TEXT = text(PEER_TEXT_BYTES_MAX);
 const CLUSTER_NAME = optional(TEXT);
 const BYTE: Field<number> = {
@@ -132,10 +148,7 @@ function writeMessageHeader(writer: ByteWriter, { from, to, term }: RaftMessage)
   writer.varint(term);
 }
 
-function readMessageHeader(reader: ByteReader) {
-  const from = asMemberId(MEMBER_ID.read(reader));
-  return { from, to: asMemberId(MEMBER_ID.read(reader)), term: asTerm(reader.varint()) };
-}
+const readMemberId = (reader: ByteReader): MemberId => asMemberId(reader.text(MEMBER_ID_BYTES_MAX));
 
 const LOG_BATCHES = listOf<LogBatch>(
   { write: (writer, batch) => encodeLogBatch(batch, writer), read: readLogBatch },
@@ -153,7 +166,9 @@ const APPEND: Field<Append> = {
   },
   read: (reader) => ({
     type: 'append',
-    ...readMessageHeader(reader),
+    from: readMemberId(reader),
+    to: readMemberId(reader),
+    term: asTerm(reader.varint()),
     prevIndex: asIndex(reader.varint()),
     prevTerm: asTerm(reader.varint()),
     commitIndex: asIndex(reader.varint()),
@@ -173,7 +188,9 @@ const APPEND_RESPONSE: Field<AppendResponse> = {
   },
   read: (reader) => ({
     type: 'appendResponse',
-    ...readMessageHeader(reader),
+    from: readMemberId(reader),
+    to: readMemberId(reader),
+    term: asTerm(reader.varint()),
     accepted: reader.bool(),
     index: asIndex(reader.varint()),
     hintIndex: asIndex(reader.varint()),
@@ -190,9 +207,45 @@ const COMMIT: Field<Commit> = {
   },
   read: (reader) => ({
     type: 'commit',
-    ...readMessageHeader(reader),
+    from: readMemberId(reader),
+    to: readMemberId(reader),
+    term: asTerm(reader.varint()),
     index: asIndex(reader.varint()),
     indexTerm: asTerm(reader.varint()),
+  }),
+};
+
+const HEARTBEAT: Field<Heartbeat> = {
+  write: (writer, message) => {
+    writeMessageHeader(writer, message);
+    writer.varint(message.commitIndex);
+    writer.varint(message.termStartIndex);
+    writer.varint(message.excessIndex);
+    writer.varint(message.round);
+  },
+  read: (reader) => ({
+    type: 'heartbeat',
+    from: readMemberId(reader),
+    to: readMemberId(reader),
+    term: asTerm(reader.varint()),
+    commitIndex: asIndex(reader.varint()),
+    termStartIndex: asIndex(reader.varint()),
+    excessIndex: asIndex(reader.varint()),
+    round: reader.varint(),
+  }),
+};
+
+const HEARTBEAT_RESPONSE: Field<HeartbeatResponse> = {
+  write: (writer, message) => {
+    writeMessageHeader(writer, message);
+    writer.varint(message.round);
+  },
+  read: (reader) => ({
+    type: 'heartbeatResponse',
+    from: readMemberId(reader),
+    to: readMemberId(reader),
+    term: asTerm(reader.varint()),
+    round: reader.varint(),
   }),
 };
 
@@ -201,14 +254,8 @@ const RAFT_MESSAGE = taggedUnionCodec<'type', RaftMessage>('type', {
   voteResponse: { ...MESSAGE_HEADER, pre: FLAG, granted: FLAG },
   append: APPEND,
   appendResponse: APPEND_RESPONSE,
-  heartbeat: {
-    ...MESSAGE_HEADER,
-    commitIndex: COUNT,
-    termStartIndex: COUNT,
-    excessIndex: COUNT,
-    round: COUNT,
-  },
-  heartbeatResponse: { ...MESSAGE_HEADER, round: COUNT },
+  heartbeat: HEARTBEAT,
+  heartbeatResponse: HEARTBEAT_RESPONSE,
   readRequest: { ...MESSAGE_HEADER, id: COUNT },
   readResponse: { ...MESSAGE_HEADER, id: COUNT, index: COUNT, lastIndex: COUNT },
   installSnapshot: { ...MESSAGE_HEADER, snapshot: SNAPSHOT, termStartIndex: COUNT },
@@ -294,6 +341,15 @@ const SPLIT_REPORTS_REQUEST = {
   requestedAtMs: COUNT,
 };
 
+const LAG = structCodec<Lag>({
+  root: TEXT,
+  service: optional(TEXT),
+  scope: oneOf(...LAG_SCOPES),
+  lagMs: COUNT,
+  ttlMs: COUNT,
+  reader: TEXT,
+});
+
 const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
   raft: {
     write: (writer, { message }) => RAFT_MESSAGE.write(writer, message),
@@ -340,6 +396,7 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
       structCodec<CallCount>({ service: TEXT, requests: COUNT, failures: COUNT }),
       3,
     ),
+    readerLags: trailing(listOf(LAG, 6)),
   },
   digest: {
     format: COUNT,

@@ -17,20 +17,20 @@ export function parseObject(data: Uint8Array): JsonObject | undefined {
 }
 
 /**
- * Returns the entries of an object that `parse` accepts. `fromEntries` defines own properties, so
- * no key can pollute a prototype. "__proto__" is also dropped, to protect code that copies the
- * result.
+ * Returns the entries of a parsed JSON object that `parse` accepts. "__proto__" is dropped, so no key
+ * can pollute a prototype, here or in code that copies the result.
  */
 export function parseRecord<T>(
   value: unknown,
   parse: (item: unknown) => T | undefined,
 ): Readonly<Record<string, T>> {
-  const entries: [string, T][] = [];
-  for (const [key, item] of Object.entries(asObject(value) ?? {})) {
-    const parsedItem = parse(item);
-    if (parsedItem !== undefined && key !== '__proto__') entries.push([key, parsedItem]);
+  const record: Record<string, T> = {};
+  if (!isJsonObject(value)) return record;
+  for (const key of Object.keys(value)) {
+    const parsedItem = parse(value[key]);
+    if (parsedItem !== undefined && key !== '__proto__') record[key] = parsedItem;
   }
-  return Object.fromEntries(entries);
+  return record;
 }
 
 export function asString(value: unknown): string | undefined {

@@ -45,7 +45,7 @@ const TEXT_BY_REASON: Readonly<Record<TrafficReason, (subject: Subject) => Text>
   no_response: () => ['a check gets no response', 'start its server, or make it reachable'],
   no_result: () => ['a check has no result yet', 'wait for the first probe, or send a heartbeat'],
   check_failed: ({ annotations }) => [
-    annotations?.neverPassed ? 'it has never passed its checks' : 'a check fails',
+    annotations?.neverPassed ? 'it has not passed its checks yet' : 'a check fails',
     'fix what the check reports',
   ],
   host_check_failed: (it) => [

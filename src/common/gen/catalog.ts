@@ -240,7 +240,9 @@ export interface Instance {
   /**
    * What the cluster has decided about the instance. No client can set these:
    * - failOpen: "true" while the instance is served in spite of its critical checks.
-   * - neverPassed: "true" while a check of the instance has been critical since it first registered.
+   * - neverPassed: "true" while a check of the instance has been critical since it first registered,
+   * or since its drain ended.
+   * - recheckRevision: the revision at which its drain ended, while a check has yet to run again.
    * - host: the name of the host whose agent advertises the instance's `host` or address.
    * - hostAddress: the address of that host's agent, if the instance has another or has Consul data.
    * - hostChecks: the checks of its host, as a JSON list of `id` and `status`. `state` reflects them.
@@ -290,6 +292,9 @@ export interface CheckReport {
   readonly timedOut: boolean;
   /** True if the check is critical because its connection was refused, or its host name is unknown. */
   readonly connectFailed: boolean;
+  readonly recheckRevision: number | undefined;
+  /** Name of the oneof field that is set. */
+  readonly recheckRevisionSet?: 'recheckRevision';
 }
 
 /** Per-service settings that are distributed to all clients of the service. */
@@ -327,6 +332,11 @@ export interface GetServiceResponse {
   /** Milliseconds until all callers, including those that poll, know that an instance is draining. */
   readonly drainWaitMs: number;
   readonly release: Release | undefined;
+  /**
+   * The slowest reader or the setting that determines `drain_wait_ms`. Empty if the wait is the
+   * minimum, or if the caller may not operate the service.
+   */
+  readonly drainWaitCause: string;
 }
 
 export interface SetServiceRequest {
@@ -734,6 +744,11 @@ export interface InstancesRequest {
    * - Instances restored from a backup get weight 0 once half of the instances have re-registered.
    */
   readonly appliesSplits: boolean;
+  /**
+   * If true, the client calls none of the instances. Otherwise a draining instance waits for the
+   * client's next read.
+   */
+  readonly inspectOnly: boolean;
 }
 
 export interface InstancesResponse {

@@ -222,6 +222,12 @@ export interface PollInterval {
   readonly service: string;
   /** Longest time between two polls by one client, in milliseconds. At most 120000. */
   readonly intervalMs: number;
+  /** How long the entry still counts, in milliseconds. 0 means 120000, which is also the maximum. */
+  readonly ttlMs: number;
+  /** If true, the poller gets only this cluster's own instances, so no region link passes it on. */
+  readonly isLocal: boolean;
+  /** Describes the poller to operators. */
+  readonly reader: string;
 }
 
 export interface StreamOperation {

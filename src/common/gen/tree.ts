@@ -539,8 +539,11 @@ export interface HealthCheck {
    * target at their last attempt.
    */
   readonly probers: readonly Prober[];
-  /** True while the check has had no result, and so has its initial status. */
+  /** True while the check has had no result, or none since the end of a drain. */
   readonly pending: boolean;
+  readonly recheckRevision: number | undefined;
+  /** Name of the oneof field that is set. */
+  readonly recheckRevisionSet?: 'recheckRevision';
 }
 
 /** A member that runs a probe. */

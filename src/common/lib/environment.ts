@@ -79,6 +79,10 @@ export const LOG_EVENTS = {
   'access.issuer_keys_unreadable':
     'The saved keys of the JWT issuers are unreadable, and are ignored.',
   'access.login_failed': 'A client presented an invalid token or password.',
+  'access.no_admin':
+    'Access control is enforced, and no identity is an administrator yet. The message has the command that creates one.',
+  'access.not_enforced':
+    'Other machines can reach the member, and access control is not enforced, so they have full access.',
   'access.would_deny': 'A client lacks a grant, and would be denied if rules were enforced.',
   'agent.client': "One of the agent's clients of the cluster reported a problem.",
   'agent.config_invalid': 'A service file of the agent is invalid, or its port cannot be opened.',

@@ -25,8 +25,13 @@ export type InstanceAnnotations = {
    * It then counts as a suspect.
    */
   readonly failOpen?: 'true';
-  /** Set while one of the instance's own checks has been critical ever since it first registered. */
+  /**
+   * Set while one of the instance's own checks has been critical ever since it first registered, or
+   * since its drain ended.
+   */
   readonly neverPassed?: 'true';
+  /** The revision at which the instance's drain ended, while a check has yet to run again. */
+  readonly recheckRevision?: string;
   /**
    * Set on every instance that has the tag `role=primary`. Only the instance with `current` has the
    * role `primary`.

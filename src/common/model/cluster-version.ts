@@ -22,11 +22,19 @@ export const FIRST_VERSION = 13;
  */
 const VERSION_FEATURES: readonly string[] = [
   'everything up to the first release',
-  "a service's token covers /groups/NAME, and Consul's keys below service/NAME and locks/NAME",
+  "a service's token covers /groups/NAME, and Consul's keys below service/NAME and locks/NAME; " +
+    'a drain that leaves only a canary needs --force; ' +
+    'an undrained instance waits for a new result of its checks',
 ];
 
 /** The cluster version from which the role of a service covers its groups and its Consul locks. */
 export const SERVICE_GROUPS_VERSION = 14;
+
+/** The cluster version from which a check's result can have a `recheckRevision`. */
+export const RECHECK_VERSION = 14;
+
+/** The cluster version from which a drain that leaves only a canary needs confirmation. */
+export const CANARY_GUARD_VERSION = 14;
 
 /** The newest cluster version that this build can read and write. */
 export const MAX_SUPPORTED_VERSION = FIRST_VERSION + VERSION_FEATURES.length - 1;

@@ -4,7 +4,7 @@
  * aborted, and whether the request was sent at all. Pure. A property whose getter throws counts as
  * absent.
  */
-import type { Instance } from './instance.js';
+import type { ConnectTarget } from './connect-target.js';
 
 /**
  * The result of a call. `error` counts against the instance. `client_error` is a 4xx response or
@@ -83,12 +83,12 @@ export const CONNECTION_BROKEN_CODES: readonly string[] = [
 ];
 
 /** The errors of Deno's `fetch` have no code. The URL in their messages cannot contain a space. */
-const DENO_CONNECT_FAILURE = /^error sending request for url \((\S+)\): client error \(Connect\)/;
+const DENO_CONNECT_FAILURE = /^error sending request for url \(\S+\): client error \(Connect\)/;
 const DENO_CONNECTION_BROKEN =
   /^Connection reset by peer |^peer closed connection without |^error sending request .*: client error \(SendRequest\): connection (?:closed|error)/;
 
 /** Hard limit on the attempts of one call, including attempts that failed to connect. */
-const TOTAL_ATTEMPTS_MAX = 10;
+export const TOTAL_ATTEMPTS_MAX = 10;
 
 /**
  * Returns whether a call has used up its attempts and must not be retried. Attempts that failed to
@@ -110,6 +110,8 @@ const GRPC_UNAVAILABLE = 14;
  * be established.
  */
 const NOT_CONNECTED = 'No connection established';
+/** grpc-js passes on only the message of a socket's error, with its address and port. */
+const GRPC_CONNECT_ERROR = /\bconnect E\w+ (\S+):(\d+)/;
 /** The gRPC status codes that correspond to HTTP 5xx, except UNIMPLEMENTED. */
 const GRPC_FAULTS: ReadonlySet<number> = new Set([2, 4, 13, GRPC_UNAVAILABLE, 15]);
 
@@ -135,9 +137,17 @@ export function classifyGrpcStatus(
   return code === GRPC_OK || isGrpcFault(code) ? 'ok' : 'client_error';
 }
 
-/** Classifies a returned value by its numeric `status` or `statusCode`; without one it is `ok`. */
-export function classifyValue<T>(value: T, isFailure?: Predicate<T>): CallResult {
-  return classifyHttpStatus(readStatusProperty(value) ?? 0, isFailure && (() => isFailure(value)));
+/**
+ * Classifies a returned value by its numeric `status` or `statusCode`, or by the status of the
+ * response from which it was made. Without either it is `ok`.
+ */
+export function classifyValue<T>(
+  value: T,
+  isFailure?: Predicate<T>,
+  responseStatus = 0,
+): CallResult {
+  const status = Math.max(readStatusProperty(value) || 0, responseStatus);
+  return classifyHttpStatus(status, isFailure && (() => isFailure(value)));
 }
 
 /**
@@ -168,11 +178,19 @@ export function findResourceLimitHint(error: unknown): string | undefined {
  * server is not at fault.
  */
 export function appendResourceLimitHint(error: unknown): void {
-  const limitHint = findResourceLimitHint(error);
-  if (limitHint === undefined || !(error instanceof Error) || error.message.includes(limitHint))
-    return;
+  appendHint(error, findResourceLimitHint(error));
+}
+
+/** Appends a hint to an error or, for `fetch`, to its cause: libraries match on "fetch failed". */
+export function appendHintToCause(error: unknown, hint: string | undefined): void {
+  appendHint(error instanceof TypeError ? (error.cause ?? error) : error, hint);
+}
+
+/** Appends a hint to the message and stack of an error, whose type and code the caller needs. */
+function appendHint(error: unknown, hint: string | undefined): void {
+  if (hint === undefined || !(error instanceof Error) || error.message.includes(hint)) return;
   const { message, stack = '' } = error;
-  const messageWithHint = `${message}: ${limitHint}`;
+  const messageWithHint = `${message}: ${hint}`;
   const descriptor = { configurable: true, writable: true };
   Reflect.defineProperty(error, 'message', { ...descriptor, value: messageWithHint });
   Reflect.defineProperty(error, 'stack', {
@@ -212,8 +230,7 @@ function classifyErrorResponse(error: unknown): CallResult | undefined {
 }
 
 /**
- * Returns whether the call failed to connect, so that nothing was sent. Only then may a
- * non-idempotent call be retried on another instance.
+ * Returns whether a connection could not be opened, so that nothing was sent on it.
  */
 export function wasConnectFailure(error: unknown): boolean {
   return matchesErrorChain(
@@ -249,21 +266,17 @@ function matchesDenoError({ message }: Fields, pattern: RegExp): boolean {
 }
 
 /**
- * Returns false if the error names a port that the instance does not have. A failure to connect to
- * another server does not prove that the instance never received the request.
+ * Returns the server to which a connection has failed, if the error names one. The URL in an error
+ * of Bun's `fetch` does not count, because it stays that of the first request after a redirect.
  */
-export function isErrorFromInstance({ port, ports }: Instance, error: unknown): boolean {
-  const errorPort = findInErrorChain(error, findPort);
-  return errorPort === undefined || errorPort === port || Object.values(ports).includes(errorPort);
-}
-
-/** Node.js reports the port of a failed connection, whereas Bun and Deno report its URL. */
-function findPort({ port, path, message }: Fields): number | undefined {
-  if (typeof port === 'number') return port;
-  const text = DENO_CONNECT_FAILURE.exec(String(message))?.[1] ?? String(path);
-  if (!/^https?:/.test(text) || !URL.canParse(text)) return undefined;
-  const url = new URL(text);
-  return Number(url.port) || (url.protocol === 'https:' ? 443 : 80);
+export function findConnectTarget(error: unknown): ConnectTarget | undefined {
+  return findInErrorChain(error, (fields) => {
+    const { address, hostname, port, details } = fields;
+    const host = address ?? hostname;
+    if (typeof host === 'string') return { host, port: Number(port) || undefined };
+    const match = wasNotConnected(fields) ? GRPC_CONNECT_ERROR.exec(String(details)) : null;
+    return match ? { host: match[1]!, port: Number(match[2]) } : undefined;
+  });
 }
 
 function wasNotConnected({ code, details }: Fields): boolean {

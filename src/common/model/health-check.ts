@@ -36,6 +36,16 @@ export interface CheckResult {
    * connection was refused, or the host name is unknown.
    */
   readonly connectFailed?: true;
+  /**
+   * Set if the check's runner repeats it when a drain ends. It is the last annotation
+   * `recheckRevision` that the runner had received when this run began, or 0.
+   */
+  readonly recheckRevision?: number;
+}
+
+/** Returns whether the check's runner repeats it when a drain ends. */
+export function canRecheck({ recheckRevision }: Pick<CheckResult, 'recheckRevision'>): boolean {
+  return recheckRevision !== undefined;
 }
 
 /** Returns whether the result shows no sign of life from the check's target. */
@@ -45,12 +55,24 @@ export function hasNoResponse({ timedOut, connectFailed }: CheckResult): boolean
 
 /** Returns whether two results mean the same. Their output does not count. */
 export function isSameResult(a: CheckResult, b: CheckResult): boolean {
-  return a.status === b.status && a.timedOut === b.timedOut && a.connectFailed === b.connectFailed;
+  return (
+    a.status === b.status &&
+    a.timedOut === b.timedOut &&
+    a.connectFailed === b.connectFailed &&
+    a.recheckRevision === b.recheckRevision
+  );
 }
 
 /** Copies only the fields of a result from a larger object. */
-export function pickResult({ status, output, timedOut, connectFailed }: CheckResult): CheckResult {
-  return { status, output, ...(timedOut && { timedOut }), ...(connectFailed && { connectFailed }) };
+export function pickResult(result: CheckResult): CheckResult {
+  const { status, output, timedOut, connectFailed, recheckRevision } = result;
+  return {
+    status,
+    output,
+    ...(timedOut && { timedOut }),
+    ...(connectFailed && { connectFailed }),
+    ...(recheckRevision !== undefined && { recheckRevision }),
+  };
 }
 
 /** A check and its current result, as the instance's owner reports it. */
@@ -64,7 +86,7 @@ export interface CheckReport extends CheckResult {
 export interface HealthCheck extends CheckReport {
   /** When the status last changed, in Unix milliseconds by the leader's clock. */
   readonly since: number;
-  /** Set while the check has had no result, and so has its initial status. */
+  /** Set while the check has had no result, or none since the end of a drain. */
   readonly pending?: true;
   /**
    * Set if members run the check: the one whose result is shown, and all that could not reach the

@@ -183,6 +183,8 @@ export const RETRY_AFTER_MS = 250;
  * Streaming callers are notified well within this time.
  */
 export const DRAIN_WAIT_MS_MIN = 250;
+/** The longest drain wait that a reader causes, so that one slow poller cannot stall every deploy. */
+export const DRAIN_WAIT_MS_MAX = 20_000;
 /**
  * The time until Eureka clients see a change. With the documented settings they poll every 10 s,
  * and Spring's load balancer caches the result for another 5 s. The remainder allows for response
@@ -196,7 +198,7 @@ export const EUREKA_PROPAGATION_MS = 17_000;
 export const POLLER_IDLE_TIMEOUT_MS = 120_000;
 /** Minimum time between an agent's reports of its polling clients. */
 export const POLL_REPORT_MS = 1_000;
-/** Maximum number of services in one poll report. The others wait for the next report. */
+/** Maximum number of rows in one poll report. The others wait for the next report. */
 export const POLL_REPORT_ROWS_MAX = 200;
 /**
  * Maximum size of an HTTP registration body. The tags and ports of an instance take a few

@@ -21,5 +21,7 @@ export interface OmissionBatch {
   readonly servicePath: string;
   /** By instance ID. */
   readonly changes: ReadonlyMap<string, OmissionChange>;
+  /** Whether the revision also adds an instance to the lists: a new one, or one that returns. */
+  readonly hasAddition: boolean;
   readonly revision: Revision;
 }

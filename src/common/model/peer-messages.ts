@@ -10,6 +10,7 @@ import type { Index, MemberId, Revision, SessionId, Term } from './id-types.js';
 import type { MembershipRequest, MembershipResponse } from './membership.js';
 import type { EntryBatch } from './raft-log.js';
 import type { RaftMessage } from './raft-messages.js';
+import type { Lag } from './reader-lag.js';
 
 /**
  * A member's Raft progress as a peer remembers it. The member's disk must contain at least this
@@ -245,13 +246,15 @@ export interface MemberStatus extends MemberDescription, DiskStatus {
   readonly appliedIndex: Index;
   /** The newest cluster version that the member's build can read and write. */
   readonly maxSupportedVersion: number;
-  /** The services that clients poll at this member, slowest first. */
+  /** The part of `readerLags` that members of 0.1 exchange. */
   readonly slowReaders: readonly PollerDelay[];
   /**
    * Recent request and failure counts per service, from which members compute service health. At
    * most CALL_COUNTS_SHARED_MAX entries.
    */
   readonly callCounts: readonly CallCount[];
+  /** The longest lags that the member knows of. A member of 0.1 sends none. */
+  readonly readerLags?: readonly Lag[] | undefined;
 }
 
 /** The calls to a service that callers reported to one member in this minute and the previous one. */

@@ -16,13 +16,6 @@ export const LOCAL_REGION = 'local';
 export const LOCAL_ONLY = { filter: { region: LOCAL_REGION } } as const;
 /** In a lookup, selects the local instances and all copies. */
 export const ALL_REGIONS = '*';
-/** Appended to a service name to track the clients that poll that service in another region. */
-export const REMOTE_POLL_SUFFIX = '@*';
-
-/** Returns the keys for the poller tracker. `region` is the one that the client requested, if any. */
-export function listPollNames(service: string, region: string | undefined): string[] {
-  return region && region !== LOCAL_REGION ? [service, service + REMOTE_POLL_SUFFIX] : [service];
-}
 
 /** Copies are stale after this long without confirmation from a leader of their region. */
 export const REGION_STALE_MS = 10_000;

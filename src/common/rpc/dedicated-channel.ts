@@ -3,7 +3,7 @@
  * closes with the client.
  */
 import * as grpc from '@grpc/grpc-js';
-import { getOnDemandDialOptions } from './dial-policy.js';
+import { getOnDemandDialOptions, toGrpcTarget } from './dial-policy.js';
 
 /**
  * Channel options that disable connection sharing within the process and the use of an HTTP proxy.
@@ -18,8 +18,9 @@ const DEDICATED_CHANNEL_OPTIONS: grpc.ChannelOptions = {
 /** Capture the real `setImmediate`, so that fake timers installed by a test do not replace it. */
 const { setImmediate } = globalThis;
 
+/** `endpoint` is HOST:PORT. */
 export function openClient(
-  target: string,
+  endpoint: string,
   credentials: grpc.ChannelCredentials,
   options: grpc.ChannelOptions = {},
 ): grpc.Client {
@@ -28,7 +29,7 @@ export function openClient(
     ...getOnDemandDialOptions(grpc),
     ...options,
   };
-  return new grpc.Client(target, credentials, channelOptions);
+  return new grpc.Client(toGrpcTarget(endpoint), credentials, channelOptions);
 }
 
 /**
@@ -39,13 +40,4 @@ export function openClient(
  */
 export function closeClient(client: grpc.Client): void {
   setImmediate(() => client.close());
-}
-
-/**
- * Cancels a call now, and again in the next event-loop iteration. grpc-js still sends a call that is
- * cancelled in the tick in which it starts, and its stream then keeps the connection open.
- */
-export function cancelCall(call: grpc.ClientUnaryCall): void {
-  call.cancel();
-  setImmediate(() => call.cancel());
 }

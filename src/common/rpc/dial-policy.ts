@@ -7,10 +7,10 @@
  *   retry is requested only after the backoff, and only by a client that still needs it.
  * - grpc-js never cancels an unanswered connection attempt, as to a dead machine or, with TLS, a
  *   hung process. Such attempts kept programs alive for minutes after they had finished.
- *
- * It can also enable TCP keepalive, for which grpc-js has no option.
  */
+import { isIP } from 'node:net';
 import type { experimental } from '@grpc/grpc-js';
+import { extractHost } from '../lib/net/address.js';
 
 /**
  * The parts of grpc-js that this module uses. They may come from Rollcall's copy of the package or
@@ -19,9 +19,6 @@ import type { experimental } from '@grpc/grpc-js';
 type GrpcJs = Pick<typeof import('@grpc/grpc-js'), 'experimental' | 'connectivityState'>;
 type Subchannel = experimental.SubchannelInterface;
 type Policy = experimental.LoadBalancer;
-
-/** The channel option that enables TCP keepalive. Its value is the idle time in milliseconds. */
-export const TCP_KEEPALIVE_OPTION = 'rollcall.tcp_keepalive_ms';
 
 const POLICY_NAME = 'rollcall_while_wanted';
 /**
@@ -126,10 +123,7 @@ function createAbortableDecorator({
     }
   }
   return (create) => (originalAddress, options) => {
-    // grpc-js passes the address object to `net.connect`, so it can carry socket options.
-    const keepAliveInitialDelay: number | undefined = options[TCP_KEEPALIVE_OPTION];
-    const keepAlive = keepAliveInitialDelay !== undefined;
-    const address = { ...originalAddress, keepAlive, keepAliveInitialDelay };
+    const address = { ...originalAddress };
     const subchannel = create(address, options);
     const realSubchannel = subchannel.getRealSubchannel();
     const attempts = attemptsBySubchannel.get(realSubchannel) ?? new ConnectAttempts(address);
@@ -183,4 +177,13 @@ function registerPolicy(grpc: GrpcJs): void {
     }
   }
   experimental.registerLoadBalancerType(POLICY_NAME, OnDemandDialPolicy, PolicyConfig);
+}
+
+/**
+ * Returns the grpc-js target for HOST:PORT. It always has a scheme, because grpc-js would read a
+ * host name such as `rollcall` or `unix` as one. An IP address needs no DNS resolver.
+ */
+export function toGrpcTarget(endpoint: string): string {
+  const ipVersion = isIP(extractHost(endpoint));
+  return `${ipVersion === 0 ? 'dns' : `ipv${ipVersion}`}:${endpoint}`;
 }

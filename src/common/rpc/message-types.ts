@@ -35,6 +35,8 @@ export interface Method<Request, Response> {
 export interface Codec<Message> {
   /** Encodes a message. A Buffer is treated as already encoded and returned unchanged. */
   encode(message: Buffer | Outgoing<Message>): Buffer;
+  /** Returns the size of a valid message's encoding, without copying its data. */
+  readonly measure: (message: Outgoing<Message>) => number;
   /**
    * Validates an outgoing message, which `encode` does not do. Returns an error of the form
    * `.field: expectation`, or undefined if the message is valid.

@@ -7,7 +7,6 @@ import type * as wire from '../gen/index.js';
 import { NO_CALLS } from '../lib/latency-histogram.js';
 import { toAnnotations } from '../model/annotations.js';
 import { type SplitReport, sumCallResults } from '../model/call-stats.js';
-import { RollcallError } from '../model/errors.js';
 import type { Cause, EventBatch, EventType, TreeEvent } from '../model/event.js';
 import {
   CHECK_KINDS,
@@ -17,7 +16,7 @@ import {
   PROBER_OUTCOMES,
   type Prober,
 } from '../model/health-check.js';
-import { asRevision, asSessionId, type Revision } from '../model/id-types.js';
+import { asRevision, asSessionId } from '../model/id-types.js';
 import {
   INSTANCE_STATES,
   type Instance,
@@ -164,6 +163,7 @@ function fromCheckMessage(message: wire.HealthCheck): HealthCheck {
     since: message.since,
     ...(message.timedOut && { timedOut: true as const }),
     ...(message.connectFailed && { connectFailed: true as const }),
+    ...(message.recheckRevision !== undefined && { recheckRevision: message.recheckRevision }),
     ...(message.pending && { pending: true as const }),
     ...(message.probers.length > 0 && { probers: message.probers.map(fromProberMessage) }),
   };
@@ -212,33 +212,9 @@ export function toEventMessage(
   };
 }
 
-/**
- * Converts an event batch on the client. The events have no ACL, because only members evaluate
- * ACLs. Throws PROTOCOL if an event has an unknown type.
- */
-export function fromEventsMessage(message: wire.Events): EventBatch {
-  const revision = asRevision(message.revision);
-  return {
-    revision,
-    events: message.events.map((event, i) => fromEventMessage(event, revision, i)),
-  };
-}
-
-function fromEventMessage(message: wire.Event, revision: Revision, ordinal: number): TreeEvent {
-  const type = fromEventTypeEnum(message.type);
-  if (type === undefined) throw new RollcallError('PROTOCOL', `unknown event type ${message.type}`);
-  const event = {
-    type,
-    path: message.node?.path ?? '',
-    revision,
-    ordinal,
-    stat: fromStatMessage(message.node?.stat),
-    data: message.node === undefined ? new Uint8Array() : getNodeData(message.node),
-    cause: CAUSES.find((cause) => cause === message.cause) ?? 'client',
-    aclId: 0,
-  };
-  if (message.override === undefined && message.health === undefined) return event;
-  return Object.assign(event, fromInstanceMetadata(message));
+/** A cause from a later version counts as a client's request. */
+export function fromCauseName(name: string): Cause {
+  return CAUSES.includes(name as Cause) ? (name as Cause) : 'client';
 }
 
 export function toSnapshotNodeMessage(node: TreeNode): Outgoing<wire.SnapshotNode> {

@@ -7,6 +7,8 @@ import protobuf from 'protobufjs';
 import { PROTOS } from '../gen/protos.js';
 import { assert } from '../lib/assert.js';
 
+const packagesByRoot = new WeakMap<protobuf.Root, ProtoPackage>();
+
 export class ProtoPackage {
   readonly #name: string;
   /** The JSON of each top-level message, enum and service, by its name. */
@@ -21,6 +23,11 @@ export class ProtoPackage {
     this.#name = name;
     this.#declarations = declarations;
     this.#namespace = this.#root.define(name);
+    packagesByRoot.set(this.#root, this);
+  }
+
+  static containing(type: protobuf.Type): ProtoPackage {
+    return packagesByRoot.get(type.root)!;
   }
 
   loadAll(): protobuf.Root {
@@ -28,10 +35,12 @@ export class ProtoPackage {
     return this.#root;
   }
 
-  /** Loads a message type, given by its full name, and all types that it refers to. */
+  /** Loads a message type, given by its full name, and the types of its own fields. */
   loadType(fullName: string): protobuf.Type {
     this.#load(this.#toLocalName(fullName));
-    return this.#root.lookupType(fullName);
+    const type = this.#root.lookupType(fullName);
+    this.loadReferences(type);
+    return type;
   }
 
   /** Returns a service, given by its full name, without loading the types of its methods. */
@@ -53,12 +62,12 @@ export class ProtoPackage {
     if (json === undefined || this.#loaded.has(name)) return;
     this.#loaded.add(name);
     this.#namespace.addJSON({ [name]: JSON.parse(json) });
-    this.#loadReferences(this.#namespace.get(name));
   }
 
-  #loadReferences(declaration: protobuf.ReflectionObject | null): void {
+  /** Loads the types that a message's fields refer to, so that they can be resolved. */
+  loadReferences(declaration: protobuf.ReflectionObject): void {
     if (!(declaration instanceof protobuf.Type)) return;
     for (const { type } of declaration.fieldsArray) this.#load(type);
-    for (const nested of declaration.nestedArray) this.#loadReferences(nested);
+    for (const nested of declaration.nestedArray) this.loadReferences(nested);
   }
 }

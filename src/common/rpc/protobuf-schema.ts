@@ -82,16 +82,21 @@ interface CodecState {
 }
 
 const resolvedTypes = new WeakSet<protobuf.Type>();
+const lazilyCompiledTypes = new WeakSet<protobuf.Type>();
 
-/** Resolves a message type and, recursively, every type that it references. */
-function resolveType(type: protobuf.Type): void {
-  if (resolvedTypes.has(type)) return;
+/**
+ * Resolves a message type and returns its fields. A nested type is resolved only when a message has
+ * one: the session stream refers to most of the schema, and a CLI command uses a tenth of it.
+ */
+function resolveFields(type: protobuf.Type): readonly protobuf.Field[] {
+  if (resolvedTypes.has(type)) return type.fieldsArray;
   resolvedTypes.add(type);
+  ProtoPackage.containing(type).loadReferences(type);
   type.resolveAll();
-  compileOnFirstUse(type);
   adjustDefaults(type);
   for (const { resolvedType } of type.fieldsArray)
-    if (resolvedType instanceof protobuf.Type) resolveType(resolvedType);
+    if (resolvedType instanceof protobuf.Type) compileOnFirstUse(resolvedType);
+  return type.fieldsArray;
 }
 
 type CodegenFactory = (scope: object) => never;
@@ -101,13 +106,17 @@ type CodegenFactory = (scope: object) => never;
  * only one of them, whereas protobufjs compiles both, along with three conversion functions.
  */
 function compileOnFirstUse(type: protobuf.Type): void {
-  const types = type.fieldsArray.map((field) => field.resolve().resolvedType);
+  if (lazilyCompiledTypes.has(type)) return;
+  lazilyCompiledTypes.add(type);
+  const resolveTypes = () => resolveFields(type).map(({ resolvedType }) => resolvedType);
   const { encoder, decoder, util, Reader, Writer } = protobuf;
   type.encode = (...args) => {
+    const types = resolveTypes();
     type.encode = (encoder(type) as CodegenFactory)({ Writer, types, util });
     return type.encode(...args);
   };
   type.decode = (...args) => {
+    const types = resolveTypes();
     type.decode = (decoder(type) as CodegenFactory)({ Reader, types, util });
     return type.decode(...args);
   };
@@ -131,7 +140,7 @@ function createCodec(loadType: () => protobuf.Type): Codec<unknown> {
   let state: CodecState | undefined;
   const initialize = (): CodecState => {
     const type = loadType();
-    resolveType(type);
+    compileOnFirstUse(type);
     state = { type, layout: getMessageLayout(type), validate: getOutgoingValidator(type) };
     return state;
   };
@@ -140,6 +149,10 @@ function createCodec(loadType: () => protobuf.Type): Codec<unknown> {
       if (Buffer.isBuffer(message)) return message;
       const { type } = state ?? initialize();
       return type.encode(message as protobuf.Message, new Utf8SafeWriter()).finish() as Buffer;
+    },
+    measure(message: Outgoing<unknown>): number {
+      const { type } = state ?? initialize();
+      return type.encode(message as protobuf.Message, new Utf8SafeWriter()).len;
     },
     validate: (message: Outgoing<unknown>) => (state ?? initialize()).validate(message),
     decode(bytes: Uint8Array): unknown {
@@ -278,7 +291,14 @@ interface FieldLayout {
 }
 
 /** The fields of a message type, indexed by field number. */
-type MessageLayout = readonly (FieldLayout | undefined)[];
+type FieldLayouts = readonly (FieldLayout | undefined)[];
+
+interface MessageLayout {
+  /** Undefined for a map entry. */
+  readonly type: protobuf.Type | undefined;
+  /** Undefined until the first message of the type is validated. */
+  fields: FieldLayouts | undefined;
+}
 
 const layoutCache = new WeakMap<protobuf.Type, MessageLayout>();
 
@@ -291,10 +311,15 @@ const layoutCache = new WeakMap<protobuf.Type, MessageLayout>();
 function getMessageLayout(type: protobuf.Type): MessageLayout {
   const cachedLayout = layoutCache.get(type);
   if (cachedLayout !== undefined) return cachedLayout;
-  const layout: (FieldLayout | undefined)[] = [];
+  const layout = { type, fields: undefined };
   layoutCache.set(type, layout);
-  for (const field of type.fieldsArray) layout[field.id] = toFieldLayout(field);
   return layout;
+}
+
+function createFieldLayouts(type: protobuf.Type): FieldLayouts {
+  const fields: (FieldLayout | undefined)[] = [];
+  for (const field of resolveFields(type)) fields[field.id] = toFieldLayout(field);
+  return fields;
 }
 
 function toFieldLayout(field: protobuf.Field): FieldLayout {
@@ -302,7 +327,10 @@ function toFieldLayout(field: protobuf.Field): FieldLayout {
     const key = toScalarLayout(field.keyType, false);
     return {
       ...NESTED_MESSAGE_LAYOUT,
-      message: [undefined, key, { ...toValueLayout(field), isPackable: false }],
+      message: {
+        type: undefined,
+        fields: [undefined, key, { ...toValueLayout(field), isPackable: false }],
+      },
     };
   }
   return toValueLayout(field);
@@ -340,12 +368,14 @@ class WireFormatValidator {
 
   validateMessage(layout: MessageLayout, end: number, depth: number): void {
     if (depth > DEPTH_MAX) throw new RangeError('message is nested too deeply');
+    layout.fields ??= createFieldLayouts(layout.type!);
+    const { fields } = layout;
     while (this.#offset < end) {
       const tag = this.#readVarint32(end);
       const fieldNumber = tag >>> 3;
       if (fieldNumber === 0)
         throw new RangeError(`invalid field number 0 at offset ${this.#offset}`);
-      const fieldLayout = layout[fieldNumber];
+      const fieldLayout = fields[fieldNumber];
       const wireType = tag & 7;
       if (fieldLayout === undefined) this.#skip(wireType, end);
       else if (wireType === LENGTH_DELIMITED)
@@ -446,11 +476,12 @@ const validatorCache = new WeakMap<protobuf.Type, OutgoingValidator>();
 function getOutgoingValidator(type: protobuf.Type): OutgoingValidator {
   const cachedValidator = validatorCache.get(type);
   if (cachedValidator !== undefined) return cachedValidator;
-  const fields = new Map<string, OutgoingValidator>();
-  const validate = (value: unknown): string | undefined => validateMessage(fields, value);
+  let fields: ReadonlyMap<string, OutgoingValidator> | undefined;
+  const validate = (value: unknown): string | undefined => {
+    fields ??= new Map(resolveFields(type).map((it) => [it.name, createFieldValidator(it)]));
+    return validateMessage(fields, value);
+  };
   validatorCache.set(type, validate);
-  for (const field of type.fieldsArray)
-    fields.set(field.name, createFieldValidator(field.resolve()));
   return validate;
 }
 

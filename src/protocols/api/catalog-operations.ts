@@ -4,6 +4,7 @@
  */
 
 import { applyFilter, decodeInstances } from '../../common/catalog/instance-filter.js';
+import { servicePath } from '../../common/codec/instance.js';
 import { encodeSettings, validateSettings } from '../../common/codec/service-settings.js';
 import { toValidationError } from '../../common/codec/validation-error.js';
 import type * as wire from '../../common/gen/index.js';
@@ -12,7 +13,7 @@ import type { RegisteredOutcome } from '../../common/model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { asRevision } from '../../common/model/id-types.js';
 import type { Instance, InstanceFilter, InstanceState } from '../../common/model/instance.js';
-import { resolveNamespaceRoot } from '../../common/model/namespace.js';
+import { qualifyPath, resolveNamespaceRoot } from '../../common/model/namespace.js';
 import type { CreationOrder } from '../../common/model/node.js';
 import { validateName } from '../../common/model/path.js';
 import type { ServiceSettings } from '../../common/model/settings.js';
@@ -73,10 +74,10 @@ const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = 
       ? request
       : { ...request, responseContext: message.instance };
   },
-  toResponse: (delivery, registration: wire.RegisterRequest, { readers }, principal) => {
+  toResponse: (delivery, registration: wire.RegisterRequest, member, principal) => {
     return {
       ...toStatResponse(delivery),
-      drainWaitMs: getDrainWaitMs(registration, readers, principal),
+      drainWaitMs: getDrainWaitMs(registration, member, principal),
     };
   },
 };
@@ -87,11 +88,11 @@ const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = 
  */
 export function getDrainWaitMs(
   { service, state }: { readonly service: string; readonly state: number },
-  readers: MemberApi['readers'],
+  { drainWaits }: MemberApi,
   principal: Principal,
 ): number {
   return state === toStateEnum('DRAINING')
-    ? readers.waitMs(resolveNamespaceRoot(principal), service)
+    ? drainWaits.get(resolveNamespaceRoot(principal), service).waitMs
     : 0;
 }
 
@@ -152,12 +153,15 @@ export const CATALOG_OPERATIONS: OperationsOf<
         }
       );
     },
-    ({ nodes = [], more, weights }, request, { regions }, principal) => {
+    ({ nodes = [], more, weights }, request, { regions, drainWaits }, principal) => {
+      const [root, { service }] = [resolveNamespaceRoot(principal), request];
       const filter = parseInstanceFilter(request.filter) as InstanceFilter | undefined;
-      const region =
-        filter?.region &&
-        regions.resolve(resolveNamespaceRoot(principal), filter.region, request.service);
+      const region = filter?.region && regions.resolve(root, filter.region, service);
       if (region instanceof RollcallError) return region;
+      // The calls of a session stream share their principal.
+      const polling = { type: 'poll', protocol: 'gRPC', connection: principal } as const;
+      const freshness = request.inspectOnly || request.after !== '' ? 'inspection' : polling;
+      drainWaits.record({ root, service, region, identities: principal.identities, freshness });
       const instances = applyFilter(decodeInstances(nodes), filter && { ...filter, region });
       const lastNode = more ? nodes.at(-1) : undefined;
       return {
@@ -193,12 +197,15 @@ export const CATALOG_OPERATIONS: OperationsOf<
     ({ service }, { service: name }, member, principal) => {
       const root = resolveNamespaceRoot(principal);
       const { settings, counts: _, health: __, ...view } = service;
+      const { waitMs, cause = '' } = member.drainWaits.get(root, name);
+      const path = qualifyPath(root, servicePath(name));
       return {
         ...view,
         settings: toSettingsMessage(settings, settings),
         release: toReleaseMessage(settings.release),
         subscribers: member.countSubscribers(root, name),
-        drainWaitMs: member.readers.waitMs(root, name),
+        drainWaitMs: waitMs,
+        drainWaitCause: member.access.allows(principal.identities, 'operate', path) ? cause : '',
       };
     },
   ),

@@ -1,11 +1,6 @@
 /** Limits of the operations that all protocols share, each with the reason for its value. */
 
 /**
- * Maximum number of polling clients tracked per service, by address. The longest poll interval
- * among them determines how long a draining instance waits before it deregisters.
- */
-export const POLLERS_PER_SERVICE_MAX = 1_000;
-/**
  * Maximum number of changes retained per cached service, for subscribers that lag behind. It bounds
  * the time of a lookup; the memory has a budget for all services together.
  */

@@ -128,7 +128,11 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
     connections: service.connections,
     memberForwarder: service.memberForwarder,
     access: scopeAccess(service.access, root),
-    readers: service.readers,
+    drainWaits: {
+      record: (read) => service.drainWaits.record({ ...read, root }),
+      get: (_, name) => service.drainWaits.get(root, name),
+      getImportLag: (_, name, importer) => service.drainWaits.getImportLag(root, name, importer),
+    },
     omissions: {
       get: (_, path) => service.omissions.get(root, path),
       observe: (_, observer) => service.omissions.observe(root, observer),

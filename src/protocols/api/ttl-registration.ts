@@ -148,12 +148,12 @@ export class TtlRegistrations {
       toFingerprint(config, caller),
     );
     const isDraining = config.spec.state === 'DRAINING';
-    const { readers } = this.#context.service;
+    const { drainWaits } = this.#context.service;
     return {
       ...result,
       renewAfterMs: Math.floor(config.ttlMs / RENEWALS_PER_TTL),
       drainWaitMs: isDraining
-        ? readers.waitMs(resolveNamespaceRoot(caller.principal), config.spec.service)
+        ? drainWaits.get(resolveNamespaceRoot(caller.principal), config.spec.service).waitMs
         : 0,
     };
   }

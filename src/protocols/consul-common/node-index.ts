@@ -1,6 +1,11 @@
 /** The instances of each of Consul's nodes. A node's list keeps its identity until it changes. */
 import { diffLists } from '../../common/catalog/list-diff.js';
-import { effectiveInstances, memoizeByService, route } from '../../common/catalog/routing.js';
+import {
+  effectiveInstances,
+  memoizeByService,
+  route,
+  type WeightFormat,
+} from '../../common/catalog/routing.js';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { Steps } from '../../common/lib/time/time-slicing.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
@@ -37,14 +42,24 @@ const isFromConsul = (instance: Instance) => getConsulServiceData(instance) !== 
  * Applies the routing rule. Consul registrations show their weights as written, unless a traffic
  * split scales them, or the list has instances of other protocols, whose weights have another unit.
  */
-export const routeInstances = memoizeByService((instances, versions): readonly ListedInstance[] => {
-  const routed = effectiveInstances(instances, versions, WEIGHTS);
-  const isScaled = versions !== undefined && route(instances, versions).sides !== undefined;
-  if (!isScaled && routed.every(isFromConsul)) return routed;
-  return routed.map((instance) =>
-    isFromConsul(instance) ? withEffectiveWeight(instance) : instance,
-  );
-});
+const createRouter = (format: WeightFormat) =>
+  memoizeByService((instances, versions): readonly ListedInstance[] => {
+    const routed = effectiveInstances(instances, versions, format);
+    const isScaled = versions !== undefined && route(instances, versions).sides !== undefined;
+    if (!isScaled && routed.every(isFromConsul)) return routed;
+    return routed.map((instance) =>
+      isFromConsul(instance) ? withEffectiveWeight(instance) : instance,
+    );
+  });
+
+/**
+ * Omits a canary that Traefik, fabio and Spring would call too often, because they ignore weights.
+ * The lists of checks omit it too, because the first two read a service again only if those change.
+ */
+export const routeInstances = createRouter({ ...WEIGHTS, hasUnweightedClients: true });
+
+/** Like `routeInstances`, but with a canary of any share. */
+export const routeForMonitor = createRouter(WEIGHTS);
 
 /** Like `routeInstances`, but marks the instances that it omits, because their nodes still exist. */
 const routeWithIdle = memoizeByService((instances, versions): InstanceList => {

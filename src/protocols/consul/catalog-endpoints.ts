@@ -17,6 +17,7 @@ import type { Time } from '../../common/lib/environment.js';
 import { isRollcallError, messageWithoutCode, RollcallError } from '../../common/model/errors.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import { validateName } from '../../common/model/path.js';
+import type { Polling } from '../../common/model/reader-lag.js';
 import type { Principal } from '../api/member-fanout.js';
 import { SERVER_SERVICE } from '../consul-common/metadata.js';
 import { type PoolMember, toServerAddress, withServers } from '../consul-common/pool.js';
@@ -86,6 +87,10 @@ function toReader(request: CompatRequest): InRegion<Principal> {
   return { ...toPrincipal(request), region: parseDatacenter(request.query) };
 }
 
+function toPolling({ headers, connection }: CompatRequest): Polling {
+  return { type: 'poll', protocol: 'Consul', userAgent: headers['user-agent'], connection };
+}
+
 async function readService(
   request: CompatRequest,
   { catalogCache, time }: CatalogDeps,
@@ -95,11 +100,11 @@ async function readService(
   const resolveName = () => catalogCache.resolveServiceName(request.pathParams.name!, principal);
   try {
     const name = await resolveName();
-    if (wait === undefined) return await catalogCache.read(name, principal);
+    if (wait === undefined) return await catalogCache.read(name, principal, toPolling(request));
     return await request.longPoll(async (signal) => {
       const dueMs = time.nowMs() + wait.waitMs;
       let intervalMs: number = NAME_RECHECK_MS.initial;
-      // The first call does not wait. Unlike `read`, it does not count as a poll.
+      // The first call does not wait, so that a service without instances is found at once.
       for (let waitMs = 0; ; ) {
         const state = await catalogCache.waitForChange(name, principal, {
           ...wait,
@@ -111,7 +116,7 @@ async function readService(
         if (state.instances.length > 0) continue;
         // The first instance may have registered under another spelling.
         const currentName = await resolveName();
-        if (currentName !== name) return catalogCache.read(currentName, principal);
+        if (currentName !== name) return catalogCache.read(currentName, principal, 'stream');
         waitMs = Math.min(waitMs, intervalMs);
         intervalMs = Math.min(2 * intervalMs, NAME_RECHECK_MS.max);
       }
@@ -135,7 +140,7 @@ async function readCatalog(
 ): Promise<CatalogState> {
   const principal = toReader(request);
   try {
-    if (wait === undefined) return await catalogCache.readAll(principal);
+    if (wait === undefined) return await catalogCache.readAll(principal, toPolling(request));
     return await catalogCache.waitForAnyChange(principal, wait);
   } catch (error) {
     throw toLookupError(error, principal);
@@ -184,12 +189,13 @@ function createListHandler<
       read: (wait?: CatalogWaitOptions) => read(request, deps, { isRemote, wait }),
       encode: (state: State) => encode(state, query, time, request.lease),
     };
-    const onDelay = (delayMs: number) => catalogCache.recordDelay(toPrincipal(request), delayMs);
+    const declareLag = (lagMs: number) =>
+      catalogCache.readAll(toReader(request), { ...toPolling(request), type: 'throttled', lagMs });
     const block = (wait: CatalogWaitOptions) => {
       // Each read of a service is a long poll, which paces the queries that one change resumes.
       if (!readsCatalog(request, isRemote)) return waitForNewResponse(list, wait);
       return request.longPoll((signal) => {
-        const throttle = createCatalogThrottle(time, onDelay, signal);
+        const throttle = createCatalogThrottle(time, declareLag, signal);
         return waitForNewResponse({ ...list, throttle }, { ...wait, signal });
       });
     };

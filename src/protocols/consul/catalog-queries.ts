@@ -9,15 +9,15 @@ const EXPENSIVE_INTERVAL_MS = 5_000;
 /** Size of a response from which its query is expensive: the checks of about 3,000 instances. */
 const EXPENSIVE_BYTES_MIN = 1024 * 1024;
 
-/** `onDelay` receives the maximum notification delay, so that draining servers wait for it. */
+/** `declareLag` receives the maximum notification delay, so that draining servers wait for it. */
 export function createCatalogThrottle(
   time: Pick<Time, 'nowMs' | 'after'>,
-  onDelay: (delayMs: number) => void,
+  declareLag: (lagMs: number) => Promise<unknown>,
   signal: AbortSignal,
 ) {
-  return (bytes: number, remainingMs: number): Promise<void> => {
+  return async (bytes: number, remainingMs: number): Promise<void> => {
     const intervalMs = bytes < EXPENSIVE_BYTES_MIN ? INTERVAL_MS : EXPENSIVE_INTERVAL_MS;
-    onDelay(intervalMs);
+    await declareLag(intervalMs);
     // Aligned intervals let all clients share one state and its encoding.
     return sleep(time, Math.min(intervalMs - (time.nowMs() % intervalMs), remainingMs), signal);
   };

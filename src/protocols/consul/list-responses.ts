@@ -5,6 +5,7 @@
  */
 
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import { receivesTraffic } from '../../common/catalog/routing.js';
 import { getVersionPolicy } from '../../common/catalog/version-policy.js';
 import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import type { SliceTime } from '../../common/lib/time/time-slicing.js';
@@ -18,7 +19,8 @@ import {
   partCache,
   responseCache,
 } from '../api/cache/response-cache.js';
-import { routeInstances } from '../consul-common/node-index.js';
+import { getConsulServiceData } from '../consul-common/metadata.js';
+import { routeForMonitor, routeInstances } from '../consul-common/node-index.js';
 import type { ListedInstance } from '../consul-common/nodes.js';
 import { createBlockSplitter } from '../http-common/list-blocks.js';
 import {
@@ -160,7 +162,7 @@ export function serviceBody(
   time: SliceTime,
   lease: ResponseLease,
 ): Promise<ResponseBody> {
-  const variant = [query.endpoint, query.passingOnly, query.tags];
+  const variant = [query.endpoint, query.passingOnly, query.isMonitor, query.tags];
   return getBody(service.instances, { variant, ...query }, time, lease, () =>
     serializeService(service, query),
   );
@@ -171,7 +173,7 @@ export function serviceBody(
  * regardless of a traffic split. Only conditions on the result of routing come after it.
  */
 function* serializeService({ instances, settings }: Service, query: ServiceQuery) {
-  const { endpoint, tags, passingOnly, filter, nodeMeta } = query;
+  const { endpoint, tags, passingOnly, isMonitor, filter, nodeMeta } = query;
   const { getEntry, getText } = getEntries(query)[endpoint];
   const hasFilter = filter.key !== '';
   const isSelected = (instance: Instance) =>
@@ -180,11 +182,23 @@ function* serializeService({ instances, settings }: Service, query: ServiceQuery
     (!hasFilter || filter.matchesIgnoring(getEntry(instance), ROUTED_FIELDS));
   const selectsAll = !hasFilter && tags.length + nodeMeta.length === 0;
   const selected = selectsAll ? instances : yield* selectLazily(instances, isSelected);
-  const routed = routeInstances(selected, getVersionPolicy(settings.release));
+  const route = isMonitor ? routeForMonitor : routeInstances;
+  const routed = route(selected, getVersionPolicy(settings.release));
   const matching = hasFilter
     ? yield* selectLazily(routed, (instance) => filter.matches(getEntry(instance)))
     : routed;
-  yield* jsonArray(passingOnly ? matching.filter(isPassing) : matching, getText);
+  const listsAll = !passingOnly && (isMonitor || filter.selects('Checks'));
+  const isListed = passingOnly ? isPassing : isListedForCallers;
+  yield* jsonArray(listsAll ? matching : matching.filter(isListed), getText);
+}
+
+/**
+ * Some callers, such as Spring by default, call every listed instance. One without traffic is
+ * therefore listed only as Consul would list it: if it is Consul's own, and is not drained.
+ */
+function isListedForCallers(instance: ListedInstance): boolean {
+  if (receivesTraffic(instance) || instance.isPoolMember) return true;
+  return getConsulServiceData(instance) !== undefined && instance.state !== 'DRAINING';
 }
 
 /** Returns the body for /v1/health/checks/NAME: the checks of a service, but not of its nodes. */

@@ -21,6 +21,12 @@ const WAIT_MS_DEFAULT = 300_000;
  */
 const WAIT_JITTER_FRACTION = 1 / 16;
 
+/**
+ * The `wait` in every query of Prometheus and of vmagent, also in the first. Nothing else tells them
+ * from callers: like Traefik, they send Go's default user agent.
+ */
+const MONITOR_WAITS = ['120000ms', '525s'];
+
 export function toPrincipal({
   query,
   identities,
@@ -82,6 +88,8 @@ export interface InstanceSelection extends Selection {
    */
   readonly tags: readonly string[];
   readonly passingOnly: boolean;
+  /** Whether the client also wants the instances that it must not call. */
+  readonly isMonitor: boolean;
 }
 
 export function parseInstanceSelection(
@@ -94,5 +102,6 @@ export function parseInstanceSelection(
   if (passingOnly === undefined)
     throw invalidArgument(`Invalid value for ?passing: "${passingText}": use true or false`);
   const { filter, nodeMeta } = parseSelection(query, selectors);
-  return { filter, nodeMeta, tags: [...new Set(tags)].sort(), passingOnly };
+  const isMonitor = !passingOnly && MONITOR_WAITS.includes(query.get('wait') ?? '');
+  return { filter, nodeMeta, tags: [...new Set(tags)].sort(), passingOnly, isMonitor };
 }

@@ -3,6 +3,7 @@
 import type { CatalogState, InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
 import type { RegionNames } from '../../common/catalog/region-lookup.js';
 import type { Instance } from '../../common/model/instance.js';
+import type { Polling } from '../../common/model/reader-lag.js';
 import type { Principal } from '../api/member-fanout.js';
 import type { PoolMember } from '../consul-common/pool.js';
 import type { ParsedName } from './name-parser.js';
@@ -17,11 +18,7 @@ export interface CachedService {
   readonly instances: readonly Instance[] | undefined;
 }
 
-/**
- * Options with which `waitForAnyChange` returns the current catalog at once. `readAll` would record a
- * poll of every service, and all drains would then wait for a client that resolves only nodes.
- */
-export const WITHOUT_POLL = { after: 0, waitMs: 0, allowsEmpty: true } as const;
+export const DNS_POLLING: Polling = { type: 'poll', protocol: 'DNS' };
 
 export interface DnsBackend {
   /** Resolves to whether queries can be served, after a short wait if they cannot be yet. */
@@ -43,7 +40,7 @@ export interface DnsBackend {
     principal: InRegion<Principal>,
     instances: readonly Instance[],
   ): CachedService | undefined;
-  /** Returns the services that the client may read. Rejects with DENIED if there are only others. */
+  /** Returns the services that the client may read, to resolve a node. Rejects with DENIED if there are only others. */
   readCatalog(principal: InRegion<Principal>): Promise<CatalogState>;
   /**
    * Returns the members and agents that the client may see and whose lowercase name is `node`.

@@ -15,7 +15,7 @@ import type { Principal } from '../api/member-fanout.js';
 import type { ProtocolContext } from '../api/protocol-adapter.js';
 import { readPoolAgents } from '../consul-common/member-pool.js';
 import { type PoolMember, toPoolServer } from '../consul-common/pool.js';
-import { type CachedService, type DnsBackend, type ResolvedName, WITHOUT_POLL } from './backend.js';
+import { type CachedService, DNS_POLLING, type DnsBackend, type ResolvedName } from './backend.js';
 import { DNS_WAIT_MS_MAX, DNS_WAITING_MAX } from './limits.js';
 import { parseName } from './name-parser.js';
 import { DnsServiceCache } from './service-cache.js';
@@ -92,7 +92,11 @@ export class MemberDnsBackend implements DnsBackend {
   }
 
   readService(service: string, principal: InRegion<Principal>): Promise<ServiceState> {
-    return this.#catalogCache.read(service, { ...principal, namespace: this.#namespace });
+    return this.#catalogCache.read(
+      service,
+      { ...principal, namespace: this.#namespace },
+      DNS_POLLING,
+    );
   }
 
   cacheService(
@@ -105,7 +109,7 @@ export class MemberDnsBackend implements DnsBackend {
 
   async readCatalog(principal: InRegion<Principal>): Promise<CatalogState> {
     const reader = { ...principal, namespace: this.#namespace };
-    const catalog = await this.#catalogCache.waitForAnyChange(reader, WITHOUT_POLL);
+    const catalog = await this.#catalogCache.readAll(reader, 'inspection', { allowsEmpty: true });
     // Deny the query here: the cache's own check would examine every service for each query.
     if (catalog.readerKey !== undefined && catalog.services.size === 0)
       throw new RollcallError('DENIED', 'this client may not read any of the services');

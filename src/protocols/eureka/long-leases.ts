@@ -68,10 +68,13 @@ async function renewSessions(
   { catalogCache, ttlRegistrations, namespace, time }: CompatDeps,
   signal: AbortSignal,
 ): Promise<void> {
-  const { services } = await catalogCache.readAll({
-    identities: [LOCAL_MEMBER_IDENTITY],
-    namespace,
-  });
+  const { services } = await catalogCache.readAll(
+    {
+      identities: [LOCAL_MEMBER_IDENTITY],
+      namespace,
+    },
+    'inspection',
+  );
   for (const instance of await runInSlices(listLongLeases(services, time.wallMs()), time)) {
     if (signal.aborted) return;
     try {

@@ -64,7 +64,10 @@ class RecentChanges {
   /** Records the changes since the last call, and drops old ones. Returns the unfiltered catalog. */
   async refresh(): Promise<CatalogState> {
     const { catalogCache, namespace, time } = this.#deps;
-    const catalog = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY], namespace });
+    const catalog = await catalogCache.readAll(
+      { identities: [LOCAL_MEMBER_IDENTITY], namespace },
+      'inspection',
+    );
     const { hasAnyAcl } = this.#deps.service.access;
     const compare = () => runInSlices(this.#compare(catalog, hasAnyAcl), time);
     this.#comparison = this.#comparison.then(compare, compare);

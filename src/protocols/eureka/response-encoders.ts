@@ -32,7 +32,7 @@ import {
   toInstanceInfo,
   type VipField,
 } from './instance-conversion.js';
-import { toEurekaStatus } from './status.js';
+import { isListedForCallers, toEurekaStatus } from './status.js';
 
 export type Format = 'json' | 'xml';
 
@@ -108,7 +108,14 @@ const routeService = memoizeByService((instances, versions) =>
   effectiveInstances(instances, versions, WEIGHTS),
 );
 
-/** Returns the instances of one service that appear in Eureka's lists. */
+const selectForCallers = memoizeWeak((list: readonly Instance[]) =>
+  list.every(isListedForCallers) ? list : list.filter(isListedForCallers),
+);
+
+/**
+ * Returns the instances of one service that appear in the list of all applications. It includes those
+ * without traffic, because its callers read statuses, and Prometheus must keep its targets.
+ */
 export function listInstances(
   { services, versionPolicies }: Omit<Catalog, 'lastChangeRevision'>,
   name: string,
@@ -165,7 +172,7 @@ export function encodeVip(
     const lists = new Map<string, readonly Instance[]>();
     const counts: StatusCounts = {};
     for (const name of catalog.services.keys()) {
-      const listed = listInstances(catalog, name);
+      const listed = selectForCallers(listInstances(catalog, name));
       if (getVips[field](listed).has(address)) {
         lists.set(
           name,
@@ -202,7 +209,10 @@ const getVips = {
   secureVipAddress: memoizeVips('secureVipAddress'),
 };
 
-/** Returns the Eureka response body for one application. It is cached per revision and format. */
+/**
+ * Returns the body for one application, which must have an instance. It is cached per revision and
+ * format. It can list none: after a 404, go-kit would keep calling its last list.
+ */
 export function encodeApplication(
   { instances, settings }: Service,
   format: Format,
@@ -210,13 +220,12 @@ export function encodeApplication(
   lease: ResponseLease,
 ): Promise<ResponseBody> {
   function* serialize() {
-    const [opening, closing] = FORMAT_WRITERS[format].applicationEnvelope;
+    const { applicationEnvelope, application } = FORMAT_WRITERS[format];
+    const [opening, closing] = applicationEnvelope;
+    const listed = selectForCallers(routeService(instances, getVersionPolicy(settings.release)));
     yield opening;
-    yield* serializeApplication(
-      [routeService(instances, getVersionPolicy(settings.release))],
-      [],
-      format,
-    );
+    if (listed.length === 0) yield* application(instances[0]!.service.toUpperCase());
+    else yield* serializeApplication([listed], [], format);
     yield closing;
   }
   return getSharedBody(instances, `eureka app ${format}`, lease, (shared) =>

@@ -8,10 +8,9 @@ import { runInSlices } from '../../common/lib/time/time-slicing.js';
 import { type ErrorCode, isRollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
 import { EUREKA_PROPAGATION_MS } from '../../common/model/limits.js';
-import { resolveNamespaceRoot } from '../../common/model/namespace.js';
+import type { Freshness, Polling } from '../../common/model/reader-lag.js';
 import { toStateEnum } from '../../common/rpc/proto-conversions.js';
 import { fromJson } from '../../common/rpc/proto-json.js';
-import type { Principal } from '../api/member-fanout.js';
 import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
 import type { TtlCaller, TtlSpec } from '../api/ttl-registration.js';
 import {
@@ -50,27 +49,18 @@ function createResponse(format: Format, body: string | ResponseBody): CompatResp
   return { headers: { 'content-type': `application/${format}` }, body };
 }
 
-/**
- * Pseudo service name that stands for all services. It is used to record clients that poll the
- * whole catalog.
- */
-const ALL_SERVICES = '';
-
-async function pollCatalog({ identities }: CompatRequest, deps: CompatDeps) {
-  const principal = { identities, namespace: deps.namespace };
-  const catalog = await deps.catalogCache.readAll(principal);
-  // Every instance that a client has seen must be listed as deleted when it is removed.
-  await getRecentChanges(deps).refresh();
-  recordPoll(ALL_SERVICES, principal, deps);
-  return catalog;
+/** The caches of Eureka's clients add to their poll interval, which is all that can be measured. */
+function toPolling({ headers }: CompatRequest): Polling {
+  const userAgent = headers['user-agent'];
+  return { type: 'poll', protocol: 'Eureka', userAgent, minLagMs: EUREKA_PROPAGATION_MS };
 }
 
-/**
- * Records a fixed poll interval, which determines how long draining instances wait. The real
- * interval cannot be measured when several clients share an address.
- */
-function recordPoll(service: string, principal: Principal, deps: CompatDeps): void {
-  deps.service.readers.recordPoll(resolveNamespaceRoot(principal), service, EUREKA_PROPAGATION_MS);
+async function pollCatalog(request: CompatRequest, deps: CompatDeps) {
+  const principal = { identities: request.identities, namespace: deps.namespace };
+  const catalog = await deps.catalogCache.readAll(principal, toPolling(request));
+  // Every instance that a client has seen must be listed as deleted when it is removed.
+  await getRecentChanges(deps).refresh();
+  return catalog;
 }
 
 async function getApplications(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
@@ -120,19 +110,19 @@ function createVipHandler(field: VipField): CompatRoute['handle'] {
 async function readService(
   { pathParams, identities }: CompatRequest,
   { catalogCache, namespace }: CompatDeps,
+  freshness: Freshness,
 ) {
   const principal = { identities, namespace };
   return catalogCache.read(
     await catalogCache.resolveServiceName(pathParams.app!, principal),
     principal,
+    freshness,
   );
 }
 
 async function getApplication(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
-  const serviceState = await readService(request, deps);
-  const [first] = serviceState.instances;
-  if (first === undefined) return { status: 404 };
-  recordPoll(first.service, { identities: request.identities, namespace: deps.namespace }, deps);
+  const serviceState = await readService(request, deps, toPolling(request));
+  if (serviceState.instances.length === 0) return { status: 404 };
   const format = negotiateFormat(request);
   return createResponse(
     format,
@@ -142,7 +132,11 @@ async function getApplication(request: CompatRequest, deps: CompatDeps): Promise
 
 async function getInstance(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const format = negotiateFormat(request);
-  const text = encodeInstance(await readService(request, deps), request.pathParams.id!, format);
+  const text = encodeInstance(
+    await readService(request, deps, 'inspection'),
+    request.pathParams.id!,
+    format,
+  );
   return text === undefined ? { status: 404 } : createResponse(format, text);
 }
 
@@ -152,7 +146,10 @@ async function getInstance(request: CompatRequest, deps: CompatDeps): Promise<Co
  */
 async function findInstance(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
   const { identities, pathParams } = request;
-  const { services } = await deps.catalogCache.readAll({ identities, namespace: deps.namespace });
+  const { services } = await deps.catalogCache.readAll(
+    { identities, namespace: deps.namespace },
+    'inspection',
+  );
   function* search() {
     const found: Instance[] = [];
     for (const instances of services.values())

@@ -55,6 +55,16 @@ export function toEurekaStatus(instance: Instance): Status {
   return status === 'UP' && !receivesTraffic(instance) ? 'OUT_OF_SERVICE' : status;
 }
 
+/**
+ * Returns whether the lookup of one application or VIP address lists an instance from
+ * `effectiveInstances`. go-kit calls every listed instance, so one without traffic is listed only if
+ * it is Eureka's own, and is not drained.
+ */
+export function isListedForCallers(instance: Instance): boolean {
+  if (receivesTraffic(instance)) return true;
+  return getEurekaMetadata(instance.extension).hostName !== undefined && !instance.override;
+}
+
 export function withStatus<Spec extends HasProtocolData>(spec: Spec, status: Status) {
   const isStatusUnknown = status === 'UNKNOWN' || undefined;
   return { ...withEurekaMetadata(spec, { isStatusUnknown }), state: STATE_BY_STATUS[status] };

@@ -59,11 +59,7 @@ export function setState(context: GrpcContext) {
         typeof result === 'number'
           ? {
               revision: result,
-              drainWaitMs: getDrainWaitMs(
-                call.request,
-                context.service.readers,
-                getPrincipal(call),
-              ),
+              drainWaitMs: getDrainWaitMs(call.request, context.service, getPrincipal(call)),
             }
           : result,
       ),

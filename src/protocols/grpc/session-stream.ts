@@ -230,8 +230,12 @@ export class SessionStream extends AttachedCall {
         for (const bytes of encodeWatchResponses(delivery, this.#watchFormats.get(delivery.watch)))
           this.#frames.addWatch(delivery.watch, bytes);
         return;
-      case 'evicted':
-        return this.fail(new RollcallError('DENIED', delivery.reason));
+      case 'evicted': {
+        const error = new RollcallError('DENIED', delivery.reason);
+        if (delivery.watch === undefined) return this.fail(error);
+        this.#watchFormats.delete(delivery.watch);
+        return this.#reject(delivery.watch, error);
+      }
       default:
         return this.#frames.add(toStreamItem(delivery));
     }

@@ -30,6 +30,8 @@ export interface CompatRequest {
   readonly query: URLSearchParams;
   readonly headers: IncomingHttpHeaders;
   readonly identities: readonly string[];
+  /** Identifies the client's connection. A forwarded request has none. */
+  readonly connection?: object;
   /** The client's source address. */
   readonly address: string;
   /** The host of the agent that forwarded the request, if one did. It is not verified. */

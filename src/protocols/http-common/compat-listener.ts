@@ -187,6 +187,7 @@ class CompatDispatcher<Deps> {
       rawPath: incoming.url!.replace(/^https?:\/\/[^/]*|\?.*/gs, ''),
       query,
       headers,
+      connection: incoming.socket,
       identities,
       address,
       validate,

@@ -360,6 +360,7 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
     this.#client = client;
     this.#processor = new RequestProcessor(this.#context, this.#attachment!, client, this.#counts);
     this.#processor.onUnblocked = () => this.#advance();
+    this.#processor.onEventsDue = () => this.deliver([]);
   }
 
   /**

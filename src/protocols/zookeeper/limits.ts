@@ -21,3 +21,8 @@ export const UNAUTHORIZED_FRAME_BYTES_MAX = 128 * 1024;
  * returned. That is about a megabyte of events, and it reads the lists again when it reconnects.
  */
 export const QUEUED_OMISSIONS_MAX = 10_000;
+/**
+ * Maximum delay of the watch event for an instance that others have replaced, if the client reads
+ * none of those.
+ */
+export const DELETION_DELAY_MS_MAX = 2_000;

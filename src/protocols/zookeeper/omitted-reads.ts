@@ -54,6 +54,7 @@ export class OmittedReads {
       return { type: 'names', stat, names: result.allNames };
     }
     if (!('isOmitted' in result) || this.#conflicts.has(path)) return result;
+    if (watches.deletions.has(path)) return result;
     const isWatched = watch || (request.type === 'getData' && watches.isWatchedPersistently(path));
     return isWatched ? { type: 'stat', stat: undefined } : result;
   }

@@ -8,7 +8,7 @@ import { isServicePath } from '../../common/codec/instance.js';
 import { assert } from '../../common/lib/assert.js';
 import { Fifo } from '../../common/lib/collections/queue.js';
 import { asRevision, type Revision } from '../../common/model/id-types.js';
-import { POLLER_IDLE_TIMEOUT_MS, SLOW_REQUEST_MS } from '../../common/model/limits.js';
+import { SLOW_REQUEST_MS } from '../../common/model/limits.js';
 import { isOmittedFor } from '../../common/model/omission.js';
 import { lastPathSegment, ROOT } from '../../common/model/path.js';
 import type {
@@ -19,7 +19,6 @@ import type {
   WriteRequest,
 } from '../../server/member/member-api.js';
 import type { Query } from '../../server/member/read-query-types.js';
-import { PollTimes } from '../api/cache/poll-times.js';
 import type { TrafficStats, ZooKeeperContext } from './adapter-context.js';
 import type { AcceptedClient } from './handshake.js';
 import { type Identity, REFUSED } from './identity.js';
@@ -113,6 +112,8 @@ export class RequestProcessor {
    * backoff.
    */
   onUnblocked: () => void = () => {};
+  /** Called when watch events are due for a reason other than a delivery. */
+  onEventsDue: () => void = () => {};
   readonly state: ClientState;
   readonly #context: ZooKeeperContext;
   readonly #attachment: Attachment;
@@ -140,7 +141,7 @@ export class RequestProcessor {
     this.#context = context;
     this.#attachment = attachment;
     this.#client = client;
-    this.state = new ClientState(context, client);
+    this.state = new ClientState(context, client, () => this.onEventsDue());
     this.#seq = client.lastSeq;
     this.#zxid = client.lastZxidSeen;
   }
@@ -205,6 +206,7 @@ export class RequestProcessor {
   /** Discards all pending requests. */
   end(): void {
     this.#pending.clear();
+    this.state.watches.deletions.close();
     this.#reportInFlight();
   }
 
@@ -338,14 +340,18 @@ export class RequestProcessor {
   #onResponse(delivery: RequestResult, nowMs: number): void {
     const pendingRequest = this.#pending.shift();
     assert(pendingRequest?.id === delivery.id, 'responses must arrive in request order');
+    const { request, bytes, startedMs } = pendingRequest;
+    const { deletions } = this.state.watches;
+    if (request !== undefined && 'path' in request && request.path !== undefined)
+      deletions.beforeResponse(request.path);
     this.writeWatchEvents();
     if (delivery.type !== 'failure') this.#zxid = delivery.revision;
-    const { request, bytes, startedMs } = pendingRequest;
     if (request?.type === 'setWatches' && this.#continueSetWatches(pendingRequest, delivery))
       return;
     this.#pendingBytes -= bytes;
     if (this.#pending.length === 0) this.#isExclusivePending = false;
     const code = this.#reply(pendingRequest, delivery);
+    if (code === OK && request?.type === 'getData') deletions.afterRead(request.path);
     this.shouldClose ||=
       code === undefined || DISCONNECT_CODES.has(code) || request?.type === 'closeSession';
     if (code === undefined) return;
@@ -405,10 +411,13 @@ class ClientState {
   readonly watches: Watches;
   readonly reads: OmittedReads;
   readonly #context: ZooKeeperContext;
-  readonly #pollTimes = new PollTimes();
   #restorer: WatchRestorer | undefined;
 
-  constructor(context: ZooKeeperContext, { identity, session }: AcceptedClient) {
+  constructor(
+    context: ZooKeeperContext,
+    { identity, session }: AcceptedClient,
+    onEventsDue: () => void,
+  ) {
     this.#context = context;
     this.identity = identity;
     const { omissions, access } = context.service;
@@ -417,16 +426,22 @@ class ClientState {
       access.allows(identity.names, 'read', path) && access.isVisibleByAcl(identity.names, path);
     this.reads = new OmittedReads(isOmitted);
     const isHidden = (path: string) => this.reads.isHiddenFromWatches(path);
-    this.watches = new Watches({ session, isOmitted: isHidden, canRead });
+    this.watches = new Watches(
+      { session, isOmitted: isHidden, canRead },
+      context.deps,
+      onEventsDue,
+    );
   }
 
   /** Makes draining servers wait for a client that lists them without a watch, as Spring does. */
   recordPoll(path: string): void {
     if (!isServicePath(path)) return;
-    const { deps, service } = this.#context;
-    const sinceMs = this.#pollTimes.record(path, deps.nowMs());
-    if (sinceMs <= POLLER_IDLE_TIMEOUT_MS)
-      service.readers.recordPoll(ROOT, lastPathSegment(path), sinceMs);
+    this.#context.service.drainWaits.record({
+      root: ROOT,
+      service: lastPathSegment(path),
+      identities: this.identity.names,
+      freshness: { type: 'poll', protocol: 'ZooKeeper', connection: this },
+    });
   }
 
   /** Starts the watch that a request would set, if any. */

@@ -72,7 +72,7 @@ export function describeIgnoredInitialMembers(
   return `initial-members is ignored because the cluster was bootstrapped with other members: ${difference} (remote list: the cluster's)`;
 }
 
-const OWNER_TOKEN_FILE = 'owner.token';
+export const OWNER_TOKEN_FILE = 'owner.token';
 const SECRET_BYTES = 32;
 
 /**

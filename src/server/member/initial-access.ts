@@ -1,6 +1,6 @@
 /**
- * Enforces access control on a new cluster before a member opens its client ports, so that an
- * unattended installation is never reachable and open.
+ * Enforces access control on a new cluster before a member opens its client ports, so that it is
+ * never reachable and open.
  */
 import type { Logger } from '../../common/lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY, type Rule } from '../../common/model/access.js';
@@ -12,8 +12,8 @@ import { type LocalClient, withLocalClient } from '../../protocols/api/local-cli
 const RETRY_MS = 500;
 
 interface InitialAccessOptions {
-  /** SHA-256 of the secret of the token `admin`. */
-  readonly hash: string;
+  /** SHA-256 of the secret of the token `admin`. If undefined, only owner tokens have access. */
+  readonly hash: string | undefined;
   /** Returns whether this member has applied any access mode, including an explicit `open`. */
   readonly hasMode: () => boolean;
   readonly logger: Logger;
@@ -21,8 +21,8 @@ interface InitialAccessOptions {
 }
 
 /**
- * Resolves once the cluster has an access mode. If it has none, creates the token `admin` and sets
- * `enforce`. Several members may do so at once, because they write the same rules.
+ * Resolves once the cluster has an access mode. If it has none, sets `enforce`, after creating any
+ * token `admin`. Several members may do so at once, because they write the same rules.
  */
 export async function initializeAccess(
   context: CallContext,
@@ -32,9 +32,11 @@ export async function initializeAccess(
     // A member that is only behind must not bring back a token that was rotated or revoked.
     await client.read({ type: 'stat', path: ROOT }, 'barrier');
     if (hasMode()) return;
+    const reason = hash === undefined ? 'first start' : 'initial admin token';
     const setRule = (name: string, rule: Rule) =>
-      client.write({ kind: 'setRule', name, rule, actor: '', reason: 'initial admin token' }, 0);
-    await setRule('admin', { kind: 'token', roles: ['admin'], hash, expiresAt: 0 });
+      client.write({ kind: 'setRule', name, rule, actor: '', reason }, 0);
+    if (hash !== undefined)
+      await setRule('admin', { kind: 'token', roles: ['admin'], hash, expiresAt: 0 });
     await setRule('', { kind: 'mode', mode: 'enforce' });
   };
   const principal = { identities: [LOCAL_MEMBER_IDENTITY] };

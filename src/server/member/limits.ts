@@ -165,16 +165,6 @@ export const PAGE_SUMMARIES_MAX = 200;
  * than the extra log entry that this may need.
  */
 export const AUTHZ_PRECHECK_BYTES_MIN = 1024;
-/**
- * Maximum time that a draining instance must wait for clients to notice the drain, so that
- * one slowly polling client cannot delay every rolling deploy.
- */
-export const DRAIN_WAIT_MS_MAX = 20_000;
-/**
- * Maximum number of polled services whose propagation delay a member reports to its peers, twice a
- * second.
- */
-export const POLLED_SERVICES_REPORTED_MAX = 64;
 /** Maximum burst of poll reports on one connection. Delayed reports can arrive together. */
 export const POLL_REPORT_BURST = 8;
 /**
@@ -339,3 +329,8 @@ export const WATCHES_NOTIFIED_AT_ONCE_MAX = 5_000;
  * about 1 MB. Further callers of a service are summed in one row.
  */
 export const CALLER_RATES_MAX = 10_000;
+/**
+ * Replacements of ACLs that a member retains for watches that resume, each of which scans those
+ * that it has missed. A watch from before the oldest gets a resync.
+ */
+export const ACL_CHANGES_RETAINED_MAX = 1_024;

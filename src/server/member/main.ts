@@ -9,6 +9,7 @@ import type { Cancel, Logger, Time } from '../../common/lib/environment.js';
 import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { systemTime } from '../../common/lib/time/system-clock.js';
 import { withTimeout } from '../../common/lib/time/timeout.js';
+import { INITIAL_ENFORCEMENT_VERSION } from '../../common/model/access-versions.js';
 import { DEFAULT_CLUSTER_NAME } from '../../common/model/cluster-epoch.js';
 import { FIRST_VERSION } from '../../common/model/cluster-version.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
@@ -67,6 +68,8 @@ import { DEFAULT_TUNING, type Tuning, toMemoryTuning } from './tuning-parameters
 export interface RunningMember {
   readonly service: MemberApi;
   readonly protocolServers: readonly ProtocolServer[];
+  /** Whether an access rule grants the cluster admin role. */
+  readonly hasAdmin: boolean;
   readonly metrics: Metrics;
   /**
    * Shuts down gracefully: transfers leadership, closes the listeners and flushes pending writes.
@@ -142,11 +145,11 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
     get protocolServers() {
       return runtime.protocolServers;
     },
-    metrics: processResources.metrics,
-    close: () => {
-      closePromise ??= close();
-      return closePromise;
+    get hasAdmin() {
+      return runtime.assembled.member.core.tree.rbac.hasAdmin;
     },
+    metrics: processResources.metrics,
+    close: () => (closePromise ??= close()),
     failed,
   };
 }
@@ -166,6 +169,8 @@ export interface MemberConfig {
   readonly tls?: MemberTls | undefined;
   /** SHA-256 of the secret of the token `admin`, with which a new cluster enforces access control. */
   readonly initialAdminHash?: string | undefined;
+  /** If true, a cluster that this member bootstraps starts with access control enforced. */
+  readonly isInitiallyEnforced?: boolean;
   readonly dataDir: string;
   readonly initialMembers: readonly InitialMember[];
   /**
@@ -339,12 +344,13 @@ async function runStartup(startup: StartupContext): Promise<MemberRuntime> {
 }
 
 async function initializeAccessIfNeeded(
-  { config, shared }: StartupContext,
+  { config, shared, storage }: StartupContext,
   { member }: AssembledMember,
   { onFault }: ApiContext,
 ): Promise<void> {
   const { initialAdminHash: hash, logger } = config;
-  if (hash === undefined) return;
+  const { isEnforcementPending } = storage.identity!;
+  if (hash === undefined && !isEnforcementPending) return;
   const controller = new AbortController();
   const signal = AbortSignal.any([shared.signal, controller.signal]);
   const hasMode = () => member.core.tree.rbac.has(ROOT, 'mode', '');
@@ -353,6 +359,8 @@ async function initializeAccessIfNeeded(
   const failure = await Promise.race([initialized, member.failed]);
   controller.abort();
   if (failure !== undefined) throw failure;
+  if (isEnforcementPending)
+    await storage.writeIdentity({ ...storage.identity!, isEnforcementPending: undefined });
 }
 
 function startTasks({ config, shared }: StartupContext, { member }: AssembledMember): Cancel {
@@ -447,8 +455,14 @@ async function findCluster(
   };
   const cluster = await transport.bootstrap(bootstrapOptions);
   if (clusterEpoch !== undefined) return;
+  // A member that joins has a new ID, so it is never an initial member, whatever its name.
+  const isEnforcementPending =
+    config.isInitiallyEnforced === true &&
+    cluster.version >= INITIAL_ENFORCEMENT_VERSION &&
+    cluster.initialMembers.some(({ id }) => id === identity.memberId);
   await storage.writeIdentity({
     ...identity,
+    ...(isEnforcementPending && { isEnforcementPending }),
     clusterEpoch: cluster.clusterEpoch,
     initialConfiguration: { voters: cluster.initialMembers, learners: [] },
     version: cluster.version,

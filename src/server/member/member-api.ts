@@ -6,6 +6,8 @@
  * implemented behind this interface, once for all protocols.
  */
 
+import type { DrainWaits } from '../../common/catalog/drain-wait.js';
+import type { PollInterval } from '../../common/codec/poll-interval.js';
 import type { Cancel } from '../../common/lib/environment.js';
 import type {
   AccessMode,
@@ -53,7 +55,7 @@ export interface MemberApi {
   readonly connections: ConnectionLimiter;
   /** Forwards requests about a specific member to that member. */
   readonly memberForwarder: MemberForwarding;
-  readonly readers: PollerTracker;
+  readonly drainWaits: Pick<DrainWaits, 'record' | 'get' | 'getImportLag'>;
   /** Do not keep the result: it is replaced when the member installs a snapshot. */
   readonly regions: RegionReader;
   /** Authorization checks for requests that protocol adapters serve themselves. */
@@ -150,20 +152,6 @@ export interface OmissionReader {
   get(root: string, path: string): Omission;
   /** Covers at least the services that a connection with `hidesSuspects` has read or is watching. */
   observe(root: string, observer: OmissionObserver): () => void;
-}
-
-/** Tracks clients that poll services, and therefore see changes only after a delay. */
-export interface PollerTracker {
-  /**
-   * Records that a client polled the service in the namespace with this root. An empty name stands
-   * for all of its services. `needsMs` is how long that client will take to notice a change made now.
-   */
-  recordPoll(root: string, service: string, needsMs: number): void;
-  /**
-   * Returns how long a server of the service should wait between starting to drain and
-   * deregistering. With `suffix`, only the polls that were recorded with it count.
-   */
-  waitMs(root: string, service: string, suffix?: string): number;
 }
 
 /** Serves a client request about this member and returns the encoded response. */
@@ -476,13 +464,12 @@ export interface CallsReport {
 }
 
 /**
- * The polls that an agent has served to its own clients. It gets no response, and invalid entries
+ * The lags of the readers behind a client, such as an agent. It gets no response, and invalid entries
  * are ignored.
  */
 export interface PollsReport {
   readonly type: 'polls';
-  /** An empty service name stands for all services. */
-  readonly polls: readonly { readonly service: string; readonly intervalMs: number }[];
+  readonly polls: readonly PollInterval[];
 }
 
 export interface WatchStart extends RequestBase {
@@ -499,7 +486,7 @@ export interface WatchStart extends RequestBase {
   readonly start: 'now' | 'snapshot' | 'epochChanged' | Revision;
   /** Set if the client reads the changes from a shared view, so that they need not be delivered. */
   readonly skipsEvents?: true;
-  /** Set if the protocol has no snapshots. A new ACL of an instance then causes no resync. */
+  /** Set if the client keeps no copy of the nodes. A new ACL then neither resyncs nor ends it. */
   readonly ignoresAclChanges?: true;
 }
 
@@ -585,9 +572,9 @@ export type Delivery =
   | { readonly type: 'sessionEnded'; readonly cause: SessionEnd }
   /**
    * The access rules changed and the client lost access. The protocol adapter must close the
-   * connection.
+   * connection. If `watch` is set, only that watch has ended, and the adapter may reject it alone.
    */
-  | { readonly type: 'evicted'; readonly reason: string }
+  | { readonly type: 'evicted'; readonly reason: string; readonly watch?: number }
   /** Keepalive for a client that is waiting for a message (`model/stream-liveness.ts`). */
   | { readonly type: 'progress' }
   /** Asks the client to move to the member with this client address, which has fewer clients. */

@@ -9,6 +9,7 @@
  */
 
 import { ClientMemory } from '../../common/admission/client-memory.js';
+import { fromPollerDelay, toPollerDelays } from '../../common/codec/poll-interval.js';
 import { unreachable } from '../../common/lib/assert.js';
 import type { Clock } from '../../common/lib/environment.js';
 import type { CommandBody } from '../../common/model/command.js';
@@ -51,7 +52,7 @@ import {
   MembershipRequestForwarder,
 } from './membership/membership-changes.js';
 import { OverloadDetector, type OverloadDetectorDeps } from './overload-detector.js';
-import { PeerOutbox, Peers, placeholderStatus, SlowReaders } from './peers.js';
+import { PeerOutbox, Peers, placeholderStatus } from './peers.js';
 import { type AppliedAt, Applier } from './replica/log-applier.js';
 import { RolloutController } from './rollouts/rollout-controller.js';
 import { VersionTracker } from './rollouts/version-tracker.js';
@@ -80,6 +81,8 @@ export class Core {
   #isSettling = false;
   #sessionTickMs: number;
   #statusAtMs = 0;
+  /** True if a write was in flight at the last tick. Most writes end before one, and need no timer. */
+  #hasSlowWrites = false;
 
   constructor(options: CoreOptions) {
     this.#options = options;
@@ -89,7 +92,6 @@ export class Core {
     this.parts = createComponents(
       { ...options, wake },
       {
-        status: () => this.status(),
         members: () => this.members(),
         receiveFromSelf: (message) => this.#handleMessage(options.self, message),
       },
@@ -137,6 +139,7 @@ export class Core {
   status(): MemberStatus {
     const { self, tuning, describeSelf } = this.#options;
     const { term, commitIndex } = this.raft;
+    const readerLags = this.parts.clients.drainWaits.listShared();
     return {
       type: 'status',
       time: this.parts.clocks.now(),
@@ -152,7 +155,8 @@ export class Core {
       commitIndex,
       appliedIndex: this.tree.revision,
       maxSupportedVersion: tuning.maxSupportedVersion,
-      slowReaders: this.parts.readers.toStatusEntries(),
+      slowReaders: readerLags.flatMap(toPollerDelays),
+      readerLags,
       callCounts: this.parts.clients.callCounts.shared,
       ...describeSelf(),
       ...this.parts.disks.own,
@@ -186,32 +190,77 @@ export class Core {
 
   /**
    * Returns how many Raft ticks after the one at `tickedAtMs` work is next due, unless an input
-   * arrives first. Periodic work that is not listed here has no precise deadline, and runs on the
-   * first tick after its interval: at the latest with the next Raft heartbeat.
+   * arrives first. Periodic work that is not listed here has no precise deadline, and runs with the
+   * session tick.
    */
   ticksUntilDue(tickedAtMs: number): number {
     const { raft, originQueue, readIndexRounds, clients, membershipForwarder } = this.parts;
-    const { raftTickMs, sessionTickMs } = this.#options.tuning;
-    if (originQueue.count > 0 || membershipForwarder.hasPendingRequests) return 1;
-    const hasSessionWork =
-      raft.role === 'leader' || clients.connections.size > 0 || clients.reports.hasUpdates;
-    const sessionTickAtMs = hasSessionWork ? this.#sessionTickMs + sessionTickMs : Infinity;
-    const deadlineMs = Math.min(clients.reads.nextDeadlineMs, clients.heartbeats.nextDeadlineMs);
-    const dueMs = Math.min(sessionTickAtMs, readIndexRounds.retryAtMs, deadlineMs);
+    const { raftTickMs } = this.#options.tuning;
+    if (this.#hasSlowWrites || membershipForwarder.hasPendingRequests) return 1;
+    const dueMs = Math.min(
+      this.#getSessionTimerMs(),
+      readIndexRounds.retryAtMs,
+      originQueue.nextDeadlineMs,
+      clients.reads.nextDeadlineMs,
+      clients.heartbeats.nextDeadlineMs,
+    );
     const ticks = Math.ceil((dueMs - tickedAtMs) / raftTickMs);
     return Math.max(1, Math.min(ticks, raft.ticksUntilDue));
   }
 
-  /** Runs `count` Raft ticks, `lateMs` later than planned, and a session tick when that is due. */
+  /**
+   * Returns when the timer must run the session tick. A follower runs it on a heartbeat, so that it
+   * wakes up once for both, and its report shares a write with its response.
+   */
+  #getSessionTimerMs(): number {
+    const { raftTickMs, sessionTickMs } = this.#options.tuning;
+    const dueMs = this.#sessionTickMs + sessionTickMs;
+    if (this.raft.role !== 'follower') return dueMs;
+    return this.#hasSessionTickWork(this.#nowMs) ? dueMs + raftTickMs : Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Called on a follower after a message of its leader. Returns whether `tick` should run now. A
+   * session tick that would do nothing is skipped.
+   */
+  needsTick(): boolean {
+    const nowMs = this.#nowMs;
+    if (nowMs - this.#sessionTickMs < this.#options.tuning.sessionTickMs) return false;
+    if (this.#hasSessionTickWork(nowMs)) return true;
+    this.#sessionTickMs = nowMs;
+    return false;
+  }
+
+  #hasSessionTickWork(nowMs: number): boolean {
+    const { clients, overload, versions } = this.parts;
+    return (
+      nowMs - this.#statusAtMs >= this.#options.tuning.statusMs ||
+      clients.hasSessionTickWork(nowMs) ||
+      overload.isSaturated ||
+      versions.services.size > 0
+    );
+  }
+
+  /** Counts Raft ticks. It is all that a tick on which nothing is due needs. */
+  countTicks(count: number): void {
+    const { raft, disks } = this.parts;
+    // An election needs two writes in sequence. On slow disks it would time out and start again
+    // forever, so the election timer does not count the time that is spent waiting for them.
+    if (raft.leader === undefined && disks.areVotesDelayed) return;
+    for (let i = 0; i < count; i++) raft.tick();
+  }
+
+  /**
+   * Runs `count` Raft ticks, `lateMs` later than planned, and a session tick when that is due.
+   * `count` is 0 if a heartbeat has woken the member instead of its timer.
+   */
   tick(count = 1, lateMs = 0): void {
-    const { raft, leadership, integrity, readIndexRounds, forwarding, clients } = this.parts;
+    const { leadership, integrity, readIndexRounds, forwarding, clients } = this.parts;
     const { memberChanges, membershipForwarder, upgrades } = this.parts;
     const nowMs = this.#nowMs;
     this.parts.overload.recordLag(lateMs);
-    // An election needs two writes in sequence. On slow disks it would time out and start again
-    // forever, so the election timer does not count the time that is spent waiting for them.
-    const isElectionWaiting = raft.leader === undefined && this.parts.disks.areVotesDelayed;
-    if (!isElectionWaiting) for (let i = 0; i < count; i++) raft.tick();
+    this.countTicks(count);
+    this.#hasSlowWrites = this.parts.originQueue.count > 0;
     leadership.tick();
     upgrades.tick(nowMs);
     this.#proposeDigestMarker(nowMs);
@@ -313,11 +362,44 @@ export class Core {
     });
   }
 
-  receive(from: MemberId, messages: readonly PeerMessage[]): void {
-    const { peers } = this.parts;
-    if (!peers.isConfigured(from)) return this.#receiveFromUnconfigured(from, messages);
+  /** Returns true if `settleRaft` may replace `settle`, because no other component has work. */
+  receive(from: MemberId, messages: readonly PeerMessage[]): boolean {
+    const { peers, raft } = this.parts;
+    if (!peers.isConfigured(from)) {
+      this.#receiveFromUnconfigured(from, messages);
+      return false;
+    }
+    const { term, leader } = raft;
     peers.recordContact(from, this.#nowMs);
-    for (const message of messages) this.#handleMessage(from, message);
+    let needsSettle = false;
+    for (let i = 0; i < messages.length; i++) {
+      this.#handleMessage(from, messages[i]!);
+      needsSettle ||= this.#needsSettle(messages[i]!);
+    }
+    const isSameLeader = leader !== undefined && raft.leader === leader && raft.term === term;
+    return !needsSettle && isSameLeader && raft.forkReason === undefined;
+  }
+
+  /**
+   * Returns false for the periodic messages that usually change nothing. A component that then has
+   * something for a client requests a step by itself.
+   */
+  #needsSettle(message: PeerMessage): boolean {
+    switch (message.type) {
+      case 'raft':
+        return message.message.type !== 'heartbeat' && message.message.type !== 'heartbeatResponse';
+      case 'sessionReport':
+        return message.closed.length > 0;
+      case 'sessionReportReply':
+        return false;
+      case 'status':
+        // A write can be forwarded only once the leader's status has told its clock.
+        return this.parts.originQueue.hasUnsent;
+      case 'digest':
+        return this.parts.integrity.hasNewDigests;
+      default:
+        return true;
+    }
   }
 
   /**
@@ -378,8 +460,21 @@ export class Core {
   settle(): Effects {
     this.#iterationStartMs = this.#nowMs;
     this.#isSettling = true;
-    this.parts.leaderDuties.advance();
+    if (this.parts.leaderDuties.isOpen) this.parts.leaderDuties.advance();
     return this.#collectEffects(true);
+  }
+
+  /** Returns the effects of Raft alone. It requests a `settle` if Raft has results for the rest. */
+  settleRaft(): Effects {
+    const persists: Persist[] = [];
+    const ready = this.parts.raft.takeReady();
+    if (ready !== undefined) {
+      this.#process(ready, persists);
+      if (ready.committed.length + ready.reads.length + ready.readsFailed.length > 0)
+        this.#options.wake();
+    }
+    const sends = this.parts.outgoing.take();
+    return { persists, sends, install: ready?.install, liftQuarantine: false, fence: undefined };
   }
 
   /**
@@ -437,11 +532,14 @@ export class Core {
   /**
    * Sends responses and events to clients. Call it after the messages from `settle` and `apply` are
    * sent: a client may next read from another member, which should already know the commit index.
+   * Returns whether there were events.
    */
-  respondToClients(): void {
+  respondToClients(): boolean {
     const { clients } = this.parts;
     clients.respondAndFlush();
-    if (clients.watches.takePublished()) this.#options.pushed(this.#nowMs - this.#iterationStartMs);
+    if (!clients.watches.takePublished()) return false;
+    this.#options.pushed(this.#nowMs - this.#iterationStartMs);
+    return true;
   }
 
   /**
@@ -498,7 +596,8 @@ export class Core {
         return this.parts.rollouts.handleReply(from, message);
       case 'status':
         raft.setHasReaders(from, message.hasClients);
-        this.parts.readers.recordStatus(message);
+        for (const lag of message.readerLags ?? message.slowReaders.map(fromPollerDelay))
+          this.parts.clients.drainWaits.merge(lag);
         return peers.recordStatus(from, message, this.#nowMs);
       case 'digest':
         return integrity.onDigestReport(from, message);
@@ -584,7 +683,6 @@ export interface CoreOptions extends OverloadDetectorDeps {
 
 /** Callbacks from the components into the core. */
 interface CoreCallbacks {
-  status(): MemberStatus;
   members(): readonly MemberView[];
   /** Delivers a message that this member sends to itself. */
   receiveFromSelf(message: PeerMessage): void;
@@ -626,7 +724,9 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     stampMs,
     propose: (batch) => integrity.divergence === undefined && append(batch),
   };
-  const leaderDuties = new LeaderDuties({ ...baseParts, proposer, clock, log }, tuning);
+  const hasFailedCalls = (name: string): boolean => clients.callCounts.getWindow(name).failures > 0;
+  const dutiesDeps = { ...baseParts, proposer, clock, log, hasFailedCalls };
+  const leaderDuties = new LeaderDuties(dutiesDeps, tuning);
   const digestMarkers = new DigestMarkerScheduler({ proposer, state, propose: append });
 
   const isUnhealthy = (): boolean =>
@@ -662,7 +762,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
   return {
     ...baseParts,
-    ...createMembershipComponents(options, core, baseParts, upgrades),
+    ...createMembershipComponents(options, baseParts, upgrades),
     clients,
     applier,
     leaderDuties,
@@ -677,14 +777,13 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
 
 /** Creates the components that forward membership requests to the leader and handle them there. */
 function createMembershipComponents(
-  { self, boot, tuning, clock }: CoreOptions,
-  { status }: CoreCallbacks,
+  { self, boot, tuning, clock, describeSelf }: CoreOptions,
   { raft, peers, state, outgoing, clocks }: ReturnType<typeof createBaseParts>,
   upgrades: ClusterUpgrades,
 ) {
   const upgrade: MembershipChangesDeps['upgrade'] = (request, respond) =>
     upgrades.handleRequest(request, respond);
-  const membershipDeps = { raft, peers, state, clock, clocks, outgoing, status, upgrade };
+  const membershipDeps = { raft, peers, state, clock, clocks, outgoing, describeSelf, upgrade };
   const memberChanges = new MemberChanges(self, membershipDeps, tuning);
   const membershipForwarder = new MembershipRequestForwarder(
     { self, boot },
@@ -711,7 +810,6 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const clocks = new MemberClocks({ self, boot, clock, peers });
   const forwarding = new WriteForwarder({ raft, originQueue, clocks, outgoing }, tuning);
   const recentEvents = new RecentEvents(state, clock.wallMs());
-  const readers = new SlowReaders(clock, peers);
   return {
     raft,
     peers,
@@ -724,7 +822,6 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
     clocks,
     forwarding,
     recentEvents,
-    readers,
     memory,
     versions: new VersionTracker(state, clock),
     disks: new ClusterDisks({ self, clock, peers }, tuning),

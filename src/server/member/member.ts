@@ -96,6 +96,7 @@ export class Member implements MemberApi, TransportHandler {
   readonly #startedAtMs: number;
   readonly #disk;
   readonly #ticks: TickScheduler;
+  readonly #conditionLogger;
   readonly #stabilityLogger: StabilityLogger;
   /** Each entry belongs to an open stream, so the limits on streams bound this set. */
   readonly #trackedSubscribers = new Set<TrackedSubscriber>();
@@ -103,6 +104,8 @@ export class Member implements MemberApi, TransportHandler {
   #isLeaving = false;
   #isStepScheduled = false;
   #pendingWrites = 0;
+  /** True if the disk was busy at the last tick. Most writes end before one, and are not timed. */
+  #isDiskSlow = false;
   /**
    * A fetched checkpoint that replaces the state once all pending writes to the old log have
    * completed.
@@ -127,7 +130,7 @@ export class Member implements MemberApi, TransportHandler {
     });
     this.#startedAtMs = options.clock.nowMs();
     const { logger } = deps;
-    const conditionLogger = createConditionLogger(deps);
+    this.#conditionLogger = createConditionLogger(deps);
     this.#stabilityLogger = new StabilityLogger(logger);
     const { electionTicksMin, raftTickMs: tickMs } = options.tuning;
     const limitMs = DISK_STALL_TIMEOUTS * electionTicksMin * tickMs;
@@ -151,16 +154,12 @@ export class Member implements MemberApi, TransportHandler {
     this.#ticks = new TickScheduler(
       {
         time: deps.clock,
-        ticksUntilDue: (tickedAtMs) =>
-          this.#disk.health.isIdle ? this.core.ticksUntilDue(tickedAtMs) : 1,
-        tick: (count, lateMs) => {
-          deps.ticked?.(lateMs);
-          this.#runOrStop(() => this.core.tick(count, lateMs));
-          this.#wake();
-          if (!this.#isStopped) this.#disk.tick(deps.clock.nowMs());
-          conditionLogger.tick(this.core);
-          this.#stabilityLogger.tick(this.core, deps.clock.nowMs());
+        ticksUntilDue: (tickedAtMs) => (this.#isDiskSlow ? 1 : this.core.ticksUntilDue(tickedAtMs)),
+        count: (count) => {
+          this.#runOrStop(() => this.core.countTicks(count));
+          this.#disk.health.advance(deps.clock.nowMs(), count);
         },
+        tick: (count, lateMs) => this.#tick(count, lateMs),
       },
       tickMs,
     );
@@ -289,8 +288,8 @@ export class Member implements MemberApi, TransportHandler {
     return this.core.parts.state.tree.regions;
   }
 
-  get readers(): MemberApi['readers'] {
-    return this.core.parts.readers;
+  get drainWaits(): MemberApi['drainWaits'] {
+    return this.core.parts.clients.drainWaits;
   }
 
   readonly omissions: MemberApi['omissions'] = {
@@ -323,7 +322,14 @@ export class Member implements MemberApi, TransportHandler {
   // ---- Implementation of `TransportHandler`, the callbacks for peer connections ----
 
   receive(from: MemberId, messages: readonly PeerMessage[]): void {
-    this.#handleInput(() => this.core.receive(from, messages));
+    this.#ticks.catchUp();
+    this.#runOrStop(() => {
+      const { core } = this;
+      if (!core.receive(from, messages) || this.#isStepScheduled) return this.#wake();
+      if (from === core.raft.leader && core.needsTick()) return this.#tick(0, 0);
+      this.#perform(core.settleRaft());
+      this.#ticks.plan();
+    });
   }
 
   connected(peer: MemberId): void {
@@ -416,6 +422,23 @@ export class Member implements MemberApi, TransportHandler {
     this.#deps.clock.defer(() => this.#runStep());
   }
 
+  /** Runs the periodic work of all components, and a step for its effects. */
+  #tick(count: number, lateMs: number): void {
+    const { core } = this;
+    const wasStepScheduled = this.#isStepScheduled;
+    this.#isStepScheduled = true;
+    this.#runOrStop(() => {
+      this.#deps.ticked?.(lateMs);
+      core.tick(count, lateMs);
+      const nowMs = this.#deps.clock.nowMs();
+      this.#disk.tick(nowMs, count);
+      this.#isDiskSlow = !this.#disk.health.isIdle;
+      this.#conditionLogger.tick(core);
+      this.#stabilityLogger.tick(core, nowMs);
+    });
+    if (!wasStepScheduled) this.#runStep();
+  }
+
   #runStep(): void {
     if (!this.#isStepScheduled) return;
     this.#ticks.catchUp();
@@ -428,10 +451,22 @@ export class Member implements MemberApi, TransportHandler {
       this.#perform(this.core.settle());
       const applyEffects = this.#isStopped ? undefined : this.core.apply();
       if (applyEffects !== undefined) this.#perform(applyEffects);
-      if (!this.#isStopped) this.core.respondToClients();
-      this.#ticks.plan();
+      if (this.#isStopped) return;
+      // Node.js writes to HTTP/2 connections before it runs deferred callbacks.
+      if (this.core.respondToClients()) this.#deps.clock.defer(this.#finishStep);
+      else this.#finishStep();
     });
   }
+
+  /** The part of a step that no subscriber should wait for. */
+  readonly #finishStep = (): void =>
+    this.#runOrStop(() => {
+      // While states have diverged, do not compact the log: a returning voter must replay it
+      // instead of receiving a possibly wrong checkpoint.
+      if (this.core.parts.integrity.divergence === undefined)
+        this.#deps.checkpointer.maybeCheckpoint(this.core.parts, this.#stopWithError);
+      this.#ticks.plan();
+    });
 
   /**
    * Runs a function that feeds an input to the member's core, and schedules the resulting I/O for
@@ -464,10 +499,6 @@ export class Member implements MemberApi, TransportHandler {
     for (const persist of effects.persists) this.#persist(persist);
     if (effects.install !== undefined) this.#install(effects.install);
     if (effects.liftQuarantine) this.#liftQuarantine();
-    // While states have diverged, do not compact the log: a returning voter must replay it instead
-    // of receiving a possibly wrong checkpoint.
-    if (this.core.parts.integrity.divergence === undefined)
-      this.#deps.checkpointer.maybeCheckpoint(this.core.parts, this.#stopWithError);
   }
 
   #persist(persist: Persist): void {

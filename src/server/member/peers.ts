@@ -3,8 +3,6 @@
  * ranks them as candidates for a leadership transfer.
  */
 
-import { groupBy } from '../../common/lib/collections/group-by.js';
-import type { Clock } from '../../common/lib/environment.js';
 import { FIRST_VERSION } from '../../common/model/cluster-version.js';
 import {
   asIndex,
@@ -14,28 +12,26 @@ import {
   NO_TERM,
   type Term,
 } from '../../common/model/id-types.js';
-import { DRAIN_WAIT_MS_MIN, POLLER_IDLE_TIMEOUT_MS } from '../../common/model/limits.js';
-import { extractNamespaceRoot, qualifyName } from '../../common/model/namespace.js';
-import { ROOT } from '../../common/model/path.js';
 import type {
   MemberStatus,
   PeerMessage,
-  PollerDelay,
   RememberedProgress,
 } from '../../common/model/peer-messages.js';
 import type { Configuration, ConfiguredMember } from '../../common/model/raft-log.js';
 import type { RaftMessage } from '../../common/model/raft-messages.js';
 import type { Raft } from '../raft/raft.js';
-import {
-  DRAIN_WAIT_MS_MAX,
-  POLLED_SERVICES_REPORTED_MAX,
-  RESPONSIVE_SILENCE_MS_MAX,
-} from './limits.js';
-import type { PollerTracker } from './member-api.js';
+import { RESPONSIVE_SILENCE_MS_MAX } from './limits.js';
 
 interface ReceivedStatus {
   readonly status: MemberStatus;
   readonly atMs: number;
+}
+
+interface MemberIds {
+  readonly configuration: Configuration;
+  readonly all: readonly MemberId[];
+  readonly voters: readonly MemberId[];
+  readonly others: readonly MemberId[];
 }
 
 type RaftView = Pick<
@@ -86,6 +82,7 @@ export class Peers {
    * address changes.
    */
   #lastLinkedConfig: Configuration | undefined;
+  #ids: MemberIds | undefined;
   /** Number of times that a peer reported that it has stopped because the log has forked. */
   fencings = 0;
 
@@ -98,7 +95,18 @@ export class Peers {
 
   /** The IDs of all configured members except this one. */
   get others(): readonly MemberId[] {
-    return this.#members.map(({ id }) => id).filter((id) => id !== this.#self);
+    return this.#getIds().others;
+  }
+
+  /** Every heartbeat needs some of these lists, so they are derived once for each configuration. */
+  #getIds(): MemberIds {
+    const { configuration } = this.#raft;
+    if (this.#ids?.configuration !== configuration) {
+      const all = this.#members.map(({ id }) => id);
+      const voters = configuration.voters.map(({ id }) => id);
+      this.#ids = { configuration, all, voters, others: all.filter((id) => id !== this.#self) };
+    }
+    return this.#ids;
   }
 
   get #members(): readonly ConfiguredMember[] {
@@ -108,7 +116,7 @@ export class Peers {
 
   /** The IDs of all voters, including this member if it is one. */
   get voters(): readonly MemberId[] {
-    return this.#raft.configuration.voters.map(({ id }) => id);
+    return this.#getIds().voters;
   }
 
   /**
@@ -176,8 +184,7 @@ export class Peers {
   }
 
   isConfigured(id: MemberId): boolean {
-    const { voters, learners } = this.#raft.configuration;
-    return voters.some((member) => member.id === id) || learners.some((member) => member.id === id);
+    return this.#getIds().all.includes(id);
   }
 
   recordContact(from: MemberId, nowMs: number): void {
@@ -334,6 +341,8 @@ export function placeholderStatus({ id, name, peerAddress }: ConfiguredMember): 
   };
 }
 
+const NO_MESSAGES: ReadonlyMap<MemberId, readonly PeerMessage[]> = new Map();
+
 /**
  * Collects the peer messages of one event-loop iteration, in order per recipient. Messages to this
  * member itself are delivered directly.
@@ -359,6 +368,7 @@ export class PeerOutbox {
 
   take(): ReadonlyMap<MemberId, readonly PeerMessage[]> {
     const messages = this.#messages;
+    if (messages.size === 0) return NO_MESSAGES;
     this.#messages = new Map();
     return messages;
   }
@@ -369,89 +379,6 @@ export class PeerOutbox {
     else queue.push(message);
   }
 }
-
-interface SlowestPoller {
-  readonly needsMs: number;
-  readonly atMs: number;
-}
-
-/**
- * Tracks the slowest polling clients of each service. A poller sees a change only at its next poll,
- * so a draining server must wait for it. Members exchange their slowest recent pollers in status
- * messages.
- */
-export class SlowReaders implements PollerTracker {
-  readonly #clock: Clock;
-  readonly #peers: Pick<Peers, 'statuses'>;
-  readonly #slowest = new Map<string, SlowestPoller>();
-
-  constructor(clock: Clock, peers: Pick<Peers, 'statuses'>) {
-    this.#clock = clock;
-    this.#peers = peers;
-  }
-
-  recordPoll(root: string, name: string, neededMs: number): void {
-    const service = qualifyName(root, name);
-    const needsMs = Math.ceil(neededMs);
-    if (needsMs <= DRAIN_WAIT_MS_MIN) return;
-    const slowestPoller = this.#slowest.get(service);
-    if (
-      slowestPoller !== undefined &&
-      slowestPoller.needsMs > needsMs &&
-      this.#isRecent(slowestPoller)
-    )
-      return;
-    this.#slowest.set(service, { needsMs, atMs: this.#clock.nowMs() });
-  }
-
-  /**
-   * Copies the poll intervals of a peer that has restarted, because that peer needs two polls to
-   * measure them again. Call it before `Peers.recordStatus`, which replaces the previous status.
-   */
-  recordStatus(status: MemberStatus): void {
-    const previous = this.#peers.statuses.get(status.id)?.status;
-    if (previous === undefined || previous.time.boot === status.time.boot) return;
-    for (const { service, needsMs } of previous.slowReaders)
-      this.recordPoll(ROOT, service, needsMs);
-  }
-
-  /**
-   * Returns the polling delays to send in this member's status message: one entry for each service
-   * with the slowest polling clients, plus one entry for each namespace that covers its other
-   * services.
-   */
-  toStatusEntries(): readonly PollerDelay[] {
-    for (const [service, slowest] of this.#slowest)
-      if (!this.#isRecent(slowest)) this.#slowest.delete(service);
-    if (this.#slowest.size === 0) return NO_SLOW_READERS;
-    const pollerDelays = [...this.#slowest].map(([service, { needsMs }]) => ({ service, needsMs }));
-    pollerDelays.sort((a, b) => b.needsMs - a.needsMs);
-    const omitted = pollerDelays.splice(POLLED_SERVICES_REPORTED_MAX);
-    for (const [root, [slowest]] of groupBy(omitted, ({ service }) =>
-      extractNamespaceRoot(service),
-    ))
-      pollerDelays.push({ ...slowest!, service: qualifyName(root, '') });
-    return pollerDelays;
-  }
-
-  waitMs(root: string, name: string, suffix = ''): number {
-    const [service, allServices] = [qualifyName(root, name + suffix), qualifyName(root, suffix)];
-    let needsMs = DRAIN_WAIT_MS_MIN;
-    for (const poller of [this.#slowest.get(service), this.#slowest.get(allServices)])
-      if (poller && this.#isRecent(poller)) needsMs = Math.max(needsMs, poller.needsMs);
-    for (const { status } of this.#peers.statuses.values())
-      for (const reader of status.slowReaders)
-        if (reader.service === service || reader.service === allServices)
-          needsMs = Math.max(needsMs, reader.needsMs);
-    return Math.min(needsMs, DRAIN_WAIT_MS_MAX);
-  }
-
-  #isRecent({ atMs }: SlowestPoller): boolean {
-    return this.#clock.nowMs() - atMs <= POLLER_IDLE_TIMEOUT_MS;
-  }
-}
-
-const NO_SLOW_READERS: readonly PollerDelay[] = [];
 
 /** Returns whether a member reports that it serves its clients without delay. */
 export function isServing({ hasQuorum, isOverloaded, disk, role }: MemberStatus): boolean {

@@ -14,6 +14,8 @@ export interface TickSchedulerDeps {
   readonly time: Pick<Time, 'nowMs' | 'every'>;
   /** Returns how many ticks after the one at `tickedAtMs` work is next due: at least 1. */
   ticksUntilDue(tickedAtMs: number): number;
+  /** Counts ticks on which nothing was due. */
+  count(count: number): void;
   /** Runs `count` ticks, `lateMs` later than planned. */
   tick(count: number, lateMs: number): void;
 }
@@ -36,7 +38,7 @@ export class TickScheduler {
   }
 
   /**
-   * Runs the ticks that have passed during the sleep so far. Call it before an input is processed,
+   * Counts the ticks that have passed during the sleep so far. Call it before an input is processed,
    * or they would count against the timeouts that the input starts. The last planned tick is left
    * to the timer, so that a busy member polls its sockets between any two such ticks.
    */
@@ -47,7 +49,7 @@ export class TickScheduler {
     if (count < 1) return;
     this.#plannedTicks -= count;
     this.#tickedAtMs += count * this.#tickMs;
-    this.#deps.tick(count, 0);
+    this.#deps.count(count);
   }
 
   /** Moves the timer to the next tick on which work is due. Call it after inputs were processed. */
@@ -75,6 +77,6 @@ export class TickScheduler {
     this.#plannedTicks = 0;
     this.#tickedAtMs = this.#deps.time.nowMs();
     this.#deps.tick(count, Math.max(0, this.#tickedAtMs - this.#dueMs));
-    this.plan();
+    if (this.#plannedTicks === 0) this.plan();
   }
 }

@@ -299,8 +299,11 @@ function tickQuorum(state: ConsensusState, leader: Leader): void {
 /** Returns whether a quorum has responded since the last quorum check. */
 function isQuorumActive(state: ConsensusState, leader: Leader): boolean {
   const { voterIds } = state.configurations.latest;
-  const isActive = (id: MemberId) => id === state.self || leader.progress.get(id)?.recentlyActive;
-  return voterIds.filter(isActive).length >= quorumSize(voterIds.length);
+  let activeCount = 0;
+  for (let i = 0; i < voterIds.length; i++)
+    if (voterIds[i] === state.self || leader.progress.get(voterIds[i]!)?.recentlyActive)
+      activeCount++;
+  return activeCount >= quorumSize(voterIds.length);
 }
 
 /**
@@ -325,6 +328,7 @@ export function prepareLeader(state: ConsensusState, leader: Leader): void {
  */
 function maybeCommit(state: ConsensusState, leader: Leader): boolean {
   const { log, unstable, commitIndex } = state;
+  if (commitIndex === log.lastIndex) return false;
   const index = computeQuorumValue(state, leader, {
     leaderValue: unstable.durableIndex,
     followerValue: (progress) => progress.matchIndex,
@@ -337,6 +341,7 @@ function maybeCommit(state: ConsensusState, leader: Leader): boolean {
 
 /** Releases the reads of the in-flight ReadIndex round once a quorum has acknowledged it. */
 function maybeConfirmReads(state: ConsensusState, leader: Leader): void {
+  if (!leader.reads.isInFlight) return;
   const { outbox, self } = state;
   const round = leader.reads.takeConfirmed(
     computeQuorumValue(state, leader, {

@@ -42,6 +42,10 @@ export class ReadRounds {
     return this.#latestRound;
   }
 
+  get isInFlight(): boolean {
+    return this.#inflight !== undefined;
+  }
+
   /** Queues a read for the next round. Returns false if the queue is full. */
   add(ticket: ReadTicket): boolean {
     if (this.#waiting.length >= RAFT_READS_PENDING_MAX) return false;

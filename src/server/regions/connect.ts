@@ -2,10 +2,12 @@
  * Connects to another region with the files `REGION.ca.crt`, `REGION.token`, `REGION.client.crt` and
  * `REGION.client.key` of a directory. Each is optional. Credentials are never in the log.
  */
+
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { connectInternal } from '../../client/connect.js';
+import { NOOP_LOGGER } from '../../client/core/log.js';
 import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
 import { LINK_LABEL } from '../../common/model/regions.js';
 import type { RemoteTarget } from './importer.js';
@@ -26,6 +28,8 @@ export async function connectToRegion(
   // Every option is set for which the SDK would otherwise use the member's own environment.
   const client = connectInternal(endpoints, {
     label: LINK_LABEL,
+    // The importer reports the failures of a link.
+    logger: NOOP_LOGGER,
     token: () => token,
     tls: ca || certificate || key ? { ca, certificate, key } : false,
     insecure: token === '',

@@ -103,7 +103,11 @@ class Importer {
       time,
       connect: () => this.#options.connect({ region, endpoints, namespace: toNamespaceName(root) }),
       getImport: (service) => member.regions.getImport(root, region, service),
-      getDrainWaitMs: (service, suffix) => member.readers.waitMs(root, service, suffix),
+      getLag: (service) =>
+        member.drainWaits.getImportLag(root, service, {
+          region: member.regions.localName,
+          isFailover: Boolean(member.regions.getImport(root, region, service)?.selectedSince),
+        }),
       listCopies: (service) => member.regions.listCopies(root, region, service),
       write: (batch) => this.#call(root, (client) => client.write({ ...header, ...batch }, 0)),
       // A typed error means that the link or the leader has changed, or that the cluster is busy.

@@ -2,15 +2,16 @@
  * Reconciles the copies of one link with the remote region, for one term as the leader. It queues no
  * changes: each write is the difference between the remote view and the replicated state.
  */
+
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import { truncateText } from '../../common/lib/truncate-text.js';
+import type { Lag } from '../../common/model/reader-lag.js';
 import {
   type Copy,
   type ImportStatus,
   type ImportUpdate,
   REGION_EXPIRY_MS,
   REGION_STALE_MS,
-  REMOTE_POLL_SUFFIX,
   type RegionLink,
   type ServiceImport,
   type UpdateImports,
@@ -31,8 +32,8 @@ export interface LinkDeps {
   connect(): Promise<RemoteClient>;
   /** Returns undefined once the service is no longer imported. */
   getImport(service: string): ServiceImport | undefined;
-  /** Returns how long the slowest local caller of a service needs to see a change. */
-  getDrainWaitMs(service: string, suffix: string): number;
+  /** Returns how late the local callers see a change of the service in the other region. */
+  getLag(service: string): Lag;
   listCopies(service: string): readonly Copy[];
   /** Resolves once this member has applied the write. */
   write(batch: Pick<UpdateImports, 'clusterId' | 'updates'>): Promise<unknown>;
@@ -78,13 +79,8 @@ export class LinkImporter {
 
   tick(): void {
     this.#remote.tick();
-    for (const service of this.#writtenAtMs.keys()) {
-      // Without a failover, count only the pollers that name a region. The full drain wait includes
-      // what the remote region has reported to us, and sending that back would create a feedback loop.
-      const isSelected = Boolean(this.#deps.getImport(service)?.selectedSince);
-      const waitMs = this.#deps.getDrainWaitMs(service, isSelected ? '' : REMOTE_POLL_SUFFIX);
-      this.#remote.reportDrainWait(service, waitMs);
-    }
+    for (const service of this.#writtenAtMs.keys())
+      this.#remote.reportLag(this.#deps.getLag(service));
     this.#scheduleFlush();
   }
 

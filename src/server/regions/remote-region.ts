@@ -8,12 +8,13 @@ import type { WatchEvent } from '../../client/index.js';
 import { getClusterId, isSupersededBy } from '../../common/catalog/epoch-compare.js';
 import type { Time } from '../../common/lib/environment.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import type { Lag } from '../../common/model/reader-lag.js';
 import type { RegionLink, Regions } from '../../common/model/regions.js';
 import { LINK_BYTES_MAX, LINK_COPIES_MAX, SERVICE_COPIES_MAX } from './limits.js';
 import { measureNodes, RemoteService, type Usage } from './remote-service.js';
 
 export interface RemoteClient
-  extends Pick<InternalClient, 'admin' | 'watchExports' | 'reportPoll' | 'close'> {
+  extends Pick<InternalClient, 'admin' | 'watchExports' | 'reportLag' | 'close'> {
   /** Returns whether the files from which the client got its credentials have changed since. */
   hasOutdatedCredentials?(): Promise<boolean>;
 }
@@ -31,8 +32,6 @@ const VERIFY_PAUSE_MS = 1_000;
 const VERIFY_TIMEOUT_MS = 4_000;
 /** The pause before a watch that has failed is started again. */
 const WATCH_PAUSE_MS = 5_000;
-/** Covers the way of a change across the WAN and into the log, and that of a last call back. */
-export const IMPORT_DELAY_MS = 750;
 
 interface Subscription {
   readonly service: string;
@@ -95,9 +94,8 @@ export class RemoteRegion {
     if ([...this.#subscriptions.values()].some(needsAttempt)) void this.#verify();
   }
 
-  /** Makes the service's draining servers wait for callers that need `waitMs` to see a local change. */
-  reportDrainWait(service: string, waitMs: number): void {
-    this.#client?.reportPoll(service, waitMs + IMPORT_DELAY_MS);
+  reportLag(lag: Lag): void {
+    this.#client?.reportLag(lag);
   }
 
   close(): void {

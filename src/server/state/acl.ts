@@ -243,3 +243,10 @@ function toAclEntry(identity: string, permissions: number): AclEntry {
 function aclRejection(code: RejectedOutcome['code'], detail: string): RejectedOutcome {
   return { type: 'refused', code, position: 0, detail };
 }
+
+/** The replacement of a node's ACL, which emits no event. A command makes at most one. */
+export interface AclChange {
+  readonly path: string;
+  readonly previous: AccessList;
+  readonly current: AccessList;
+}

@@ -25,6 +25,7 @@ import type { DoneOutcome, RejectedOutcome } from '../../common/model/command-ou
 import type { RejectionCode } from '../../common/model/errors.js';
 import type { Cause, EventType, TreeEvent } from '../../common/model/event.js';
 import { EMPTY_EXTENSION } from '../../common/model/extension-changes.js';
+import type { InstanceHealth } from '../../common/model/health-check.js';
 import {
   asRevision,
   NO_INDEX,
@@ -514,25 +515,28 @@ export class ApplyContext {
     this.#undo?.push(() => extensions.set(path, previous));
   }
 
-  /**
-   * Sets an annotation of an instance, or removes it if `value` is undefined. If this entry already
-   * has an event for the instance, that event is amended, so that no watcher sees the instance
-   * without the annotation. It must not be called in a transaction.
-   */
+  /** Sets an annotation of an instance by `amendHealth`, or removes it if `value` is undefined. */
   annotate<Name extends AnnotationName>(
     node: NodeRecord,
     name: Name,
     value: InstanceAnnotations[Name] | undefined,
   ): void {
-    const { revision, state } = this;
-    const previous = state.extensions.get(node.path) ?? EMPTY_EXTENSION;
+    const previous = this.state.extensions.get(node.path) ?? EMPTY_EXTENSION;
     if (previous.health.annotations?.[name] === value) return;
     const { annotations: previousAnnotations, ...health } = previous.health;
     const annotations = withAnnotation(previousAnnotations, name, value);
-    const extension = {
-      ...previous,
-      health: { ...health, revision, ...(annotations && { annotations }) },
-    };
+    this.amendHealth(node, { ...health, ...(annotations && { annotations }) });
+  }
+
+  /**
+   * Replaces the health of an instance. If this entry already has an event for the instance, that
+   * event is amended, so that no watcher sees the instance without the change. It must not be called
+   * in a transaction.
+   */
+  amendHealth(node: NodeRecord, health: InstanceHealth): void {
+    const { revision, state } = this;
+    const previous = state.extensions.get(node.path) ?? EMPTY_EXTENSION;
+    const extension = { ...previous, health: { ...health, revision } };
     this.setExtension(node, extension);
     const event = node.lastEventRevision === revision ? this.#findLastEvent(node.path) : undefined;
     if (event === undefined) return this.emit('healthChanged', node, 'client');

@@ -11,6 +11,7 @@ import { getVersionPolicy } from '../../common/catalog/version-policy.js';
 import { decodeInstance } from '../../common/codec/instance.js';
 import { decodeServiceNode } from '../../common/codec/service-node.js';
 import { groupBy } from '../../common/lib/collections/group-by.js';
+import { CANARY_GUARD_VERSION } from '../../common/model/cluster-version.js';
 import type { RejectedOutcome } from '../../common/model/command-outcome.js';
 import type { DrainImpact } from '../../common/model/hosts.js';
 import type { Instance } from '../../common/model/instance.js';
@@ -79,6 +80,7 @@ function toServiceDrain(
   return {
     service: lastPathSegment(service.path),
     versions: getVersionPolicy(decodeServiceNode(service.data).release),
+    countsCanary: state.version.current < CANARY_GUARD_VERSION,
     failover: { before: findFailover(state, service), after: findFailover(state, service, nodes) },
     drained: [...decodeNodes(state, drained)],
     others: decodeNodes(state, iterateInstances(service), drained),

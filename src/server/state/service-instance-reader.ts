@@ -6,7 +6,7 @@ import type { SuspectRow } from '../../common/codec/auxiliary-table-rows.js';
 import { decodeInstance, SERVICES_ROOT } from '../../common/codec/instance.js';
 import type { Revision, SessionId } from '../../common/model/id-types.js';
 import type { Instance } from '../../common/model/instance.js';
-import { hasTimeout } from '../../common/model/instance-status.js';
+import { getCondition, hasTimeout } from '../../common/model/instance-status.js';
 import { qualifyPath } from '../../common/model/namespace.js';
 import { ROOT } from '../../common/model/path.js';
 import { readSuspectHealth, toSuspectInstance, toTreeNode } from './instance-nodes.js';
@@ -107,6 +107,16 @@ export class ServiceMembers {
   isListedSuspect(path: string): boolean {
     const node = this.#state.nodes.get(path);
     return node !== undefined && hasTimeout(this.#getMember(node) ?? {});
+  }
+
+  /** Returns whether the service has a stale copy from this region that was healthy there. */
+  hasStaleCopy(service: string, region: string): boolean {
+    const { regions } = this.#state;
+    const row = regions.imports.get(service, region);
+    if (row === undefined || row.state === 'current') return false;
+    return regions
+      .listNodes(row)
+      .some((node) => getCondition(this.#getMember(node) ?? {}) === 'unconfirmed');
   }
 
   /** The paths of the instances that a session owns. */

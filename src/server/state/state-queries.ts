@@ -96,6 +96,8 @@ export interface Reapable {
   readonly childrenRevision: Revision;
   readonly createCount: number;
   readonly ttlMs: number;
+  /** The full name of the service, for the node of one. */
+  readonly service?: string;
   /** Set for the node of a service that has lost an instance. */
   readonly hasLostInstance?: true;
 }
@@ -586,12 +588,12 @@ export class TreeView {
         node.stat;
       const observedStat = { createRevision, modifyRevision, childrenRevision, createCount };
       const { path } = node;
-      const hasLoss =
-        isServicesRoot(node.parent?.path) &&
-        this.state.departures.hasLoss(
-          qualifyName(extractNamespaceRoot(path), lastPathSegment(path)),
-        );
-      const fields = { path, ...observedStat, ttlMs, ...(hasLoss && { hasLostInstance: hasLoss }) };
+      const service = isServicesRoot(node.parent?.path)
+        ? qualifyName(extractNamespaceRoot(path), lastPathSegment(path))
+        : undefined;
+      const hasLoss = service !== undefined && this.state.departures.hasLoss(service);
+      const serviceFields = service && { service, ...(hasLoss && { hasLostInstance: hasLoss }) };
+      const fields = { path, ...observedStat, ttlMs, ...serviceFields };
       yield { ...fields, kind: kind === 'ttl' ? 'ttl' : 'container' };
     }
   }
@@ -636,8 +638,13 @@ export class TreeView {
     return this.state.access.size > 0;
   }
 
+  get lastAclChange() {
+    return this.state.lastAclChange;
+  }
+
+  /** An opaque object whose identity changes whenever a node's ACL is replaced. */
   get aclVersionToken(): object {
-    return this.state.aclVersionToken;
+    return this.state.lastAclChange ?? this.state;
   }
 
   /**

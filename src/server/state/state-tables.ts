@@ -30,7 +30,7 @@ import {
 import type { NodeStat, Override } from '../../common/model/node.js';
 import { ROOT } from '../../common/model/path.js';
 import { NO_STORAGE_QUOTA, type StorageStatus } from '../../common/model/storage-quota.js';
-import { type AccessList, AccessTable } from './acl.js';
+import { type AccessList, AccessTable, type AclChange } from './acl.js';
 import { AuditLog } from './audit.js';
 import { findClientAccount } from './client-accounts.js';
 import { DepartureTable } from './departed-instances.js';
@@ -103,8 +103,8 @@ export class TreeState {
   readonly nodes = new NodeTable();
   readonly sessions = new SessionTable();
   readonly access = new AccessTable();
-  /** An opaque object whose identity changes whenever a node's ACL is replaced. */
-  aclVersionToken: object = {};
+  /** The last replacement of a node's ACL. */
+  lastAclChange: AclChange | undefined;
   readonly version = new ClusterVersion(this.tracker, (version) =>
     this.rbac.setClusterVersion(version),
   );
@@ -250,8 +250,8 @@ export class TreeState {
   setAccess(node: NodeRecord, access: AccessList): void {
     this.access.retain(access);
     this.access.release(node.access, this.history.compactRevision);
+    this.lastAclChange = { path: node.path, previous: node.access, current: access };
     node.access = access;
-    this.aclVersionToken = {};
   }
 
   addSession(session: SessionRecord): void {

@@ -48,6 +48,11 @@ export interface Identity {
   readonly forkReason?: string | undefined;
   /** The HOST:PORT at which peers reached this member during its last boot. */
   readonly peerAddress?: string | undefined;
+  /**
+   * Set from the bootstrap of a cluster that starts with access control enforced, until this member
+   * has applied an access mode. It serves no client meanwhile, even after a crash.
+   */
+  readonly isEnforcementPending?: true | undefined;
 }
 
 const IDENTITY_FILE = 'identity.json';
@@ -95,7 +100,7 @@ function olderVersionError(version: number): RollcallError {
 
 export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
   const { memberId, clusterEpoch, initialConfiguration, version = FIRST_VERSION } = identity;
-  const { boot, name, peerAddress, forkReason } = identity;
+  const { boot, name, peerAddress, forkReason, isEnforcementPending } = identity;
   const endedBy = identity.endedBy && formatEpochToken(identity.endedBy);
   const { clusterId, generation, nonce } = clusterEpoch ?? {};
   // In the file, the cluster epoch's nonce is stored under the key `mark`, and the initial
@@ -112,6 +117,7 @@ export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
     endedBy,
     forkReason,
     peerAddress,
+    isEnforcementPending,
   });
 }
 
@@ -158,6 +164,7 @@ function parseIdentity(value: unknown): Identity | undefined {
   const peerAddress = getStringField(value, 'peerAddress');
   const endedBy = parseEpochToken(getStringField(value, 'endedBy') ?? '');
   const forkReason = getStringField(value, 'forkReason');
+  const isEnforcementPending = getField(value, 'isEnforcementPending') === true;
   const member = {
     memberId: asMemberId(memberId),
     initialConfiguration,
@@ -167,6 +174,7 @@ function parseIdentity(value: unknown): Identity | undefined {
     ...(peerAddress === undefined ? {} : { peerAddress }),
     ...(endedBy && { endedBy }),
     ...(forkReason && { forkReason }),
+    ...(isEnforcementPending && { isEnforcementPending }),
   };
   if (clusterId === undefined) return { ...member, clusterEpoch: undefined };
   const generation = getCountField(value, 'generation');

@@ -3,7 +3,7 @@
 import { lookup, Resolver } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatHostPort, type HostPort, parseHostPort } from '../../common/lib/net/address.js';
+import { type HostPort, parseHostPort } from '../../common/lib/net/address.js';
 import { RollcallError } from '../../common/model/errors.js';
 import { NAME_ADDRESSES_MAX } from './limits.js';
 
@@ -31,11 +31,6 @@ export async function resolveAllHostPorts(text: string): Promise<readonly HostPo
     throw new RollcallError('UNAVAILABLE', `cannot resolve ${name}`, { cause });
   });
   return addresses.map((host) => ({ host, port }));
-}
-
-/** Formats a resolved address as a grpc-js target that needs no further name resolution. */
-export function toGrpcTarget(endpoint: HostPort): string {
-  return `${isIP(endpoint.host) === 6 ? 'ipv6' : 'ipv4'}:${formatHostPort(endpoint.host, endpoint.port)}`;
 }
 
 type Addresses = readonly string[];

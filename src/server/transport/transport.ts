@@ -283,26 +283,31 @@ function getSendPriority(message: PeerMessage): SendPriority {
   }
 }
 
+const SLAB_BYTES = 16 * 1024;
+/**
+ * Consecutive payloads share a buffer, which is never reused. Allocating one costs more than encoding
+ * a heartbeat.
+ */
+let slab = new ByteWriter(SLAB_BYTES);
+
 /**
  * Encodes messages for sending. Consecutive messages of the same priority are batched into one
  * payload until it reaches PEER_CHUNK_BYTES.
  */
 export function encodePayloads(messages: readonly PeerMessage[]): Payload[] {
   const payloads: Payload[] = [];
-  let writer: ByteWriter | undefined;
-  let priority: SendPriority = 'urgent';
-  for (const message of messages) {
-    if (
-      writer !== undefined &&
-      (getSendPriority(message) !== priority || writer.length >= PEER_CHUNK_BYTES)
-    ) {
-      payloads.push({ priority, bytes: writer.finish() });
-      writer = undefined;
-    }
-    priority = getSendPriority(message);
-    writer ??= new ByteWriter(estimateBytes(message));
-    encodePeerMessage(message, writer);
+  for (let i = 0; i < messages.length; ) {
+    const priority = getSendPriority(messages[i]!);
+    const bytes = estimateBytes(messages[i]!);
+    if (slab.length + bytes > SLAB_BYTES) slab = new ByteWriter(Math.max(SLAB_BYTES, bytes));
+    const start = slab.length;
+    do encodePeerMessage(messages[i++]!, slab);
+    while (
+      i < messages.length &&
+      getSendPriority(messages[i]!) === priority &&
+      slab.length - start < PEER_CHUNK_BYTES
+    );
+    payloads.push({ priority, bytes: slab.finish(start) });
   }
-  if (writer !== undefined) payloads.push({ priority, bytes: writer.finish() });
   return payloads;
 }

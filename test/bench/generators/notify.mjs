@@ -8,16 +8,27 @@ const lastArrivalsMs = [];
 let arrivalCount = 0;
 let registrars;
 
-async function openRollcall(endpoint, sdk) {
-  const client = (await import(sdk)).connect(endpoint, { learnMembers: false, timeoutMs: 30_000 });
+async function openRollcall(endpoint, { sdk, credentials }) {
+  const options = { ...credentials, learnMembers: false, timeoutMs: 30_000 };
+  const client = (await import(sdk)).connect(endpoint, options);
   const forward = async (events, onChange) => {
     for await (const { type } of events) if (type === 'join' || type === 'leave') onChange();
   };
   return {
-    async watch(onChange) {
+    async watchInstances(onChange) {
       const events = client.watchInstances('web');
       await events.next();
       void forward(events, onChange);
+    },
+    /** One instance stays, because a view confirms an empty list with a further read. */
+    async discover(onChange) {
+      const view = client.discover('web');
+      await view.ready();
+      let { length } = view.instances;
+      view.subscribe(({ instances }) => {
+        if (instances.length !== length) onChange();
+        ({ length } = instances);
+      });
     },
     async register(service, port) {
       const registration = await client.register(
@@ -30,13 +41,22 @@ async function openRollcall(endpoint, sdk) {
   };
 }
 
-async function openEtcd(hosts) {
+async function openEtcd(endpoint, { credentials }) {
   const { Etcd3 } = await import('etcd3');
   // Without this option, all clients in a process share one connection.
-  const client = new Etcd3({ hosts, grpcOptions: { 'grpc.use_local_subchannel_pool': 1 } });
+  const grpcOptions = { 'grpc.use_local_subchannel_pool': 1 };
+  const client = new Etcd3(
+    credentials === undefined
+      ? { hosts: endpoint, grpcOptions }
+      : {
+          hosts: `https://${endpoint}`,
+          credentials: { rootCertificate: Buffer.from(credentials.tls.ca) },
+          grpcOptions: { ...grpcOptions, 'grpc.ssl_target_name_override': 'localhost' },
+        },
+  );
   let lease;
   return {
-    async watch(onChange) {
+    async watchInstances(onChange) {
       const watcher = await client.watch().prefix('/services/web/').create();
       watcher.on('put', ({ value }) => onChange(JSON.parse(String(value)))).on('delete', onChange);
     },
@@ -52,13 +72,14 @@ async function openEtcd(hosts) {
   };
 }
 
-const open = (endpoint, sdk) => (sdk ? openRollcall(endpoint, sdk) : openEtcd(endpoint));
+const open = (endpoint, target) => (target.sdk ? openRollcall : openEtcd)(endpoint, target);
 
-async function subscribe({ sdk, endpoints, count }) {
+async function subscribe({ endpoints, count, api, ...target }) {
+  if (api === 'discover') await (await open(endpoints[0], target)).register('web', 1);
   for (let i = 0; i < count; i++) {
     let changeNumber = 0;
-    const client = await open(endpoints[i % endpoints.length], sdk);
-    await client.watch(() => {
+    const client = await open(endpoints[i % endpoints.length], target);
+    await client[api](() => {
       lastArrivalsMs[changeNumber++] = monotonicMs();
       arrivalCount++;
     });
@@ -71,8 +92,8 @@ async function collect({ total }) {
 }
 
 /** Connects one client to each member, and opens its session. */
-async function openRegistrars({ sdk, endpoints }) {
-  registrars = await Promise.all(endpoints.map((endpoint) => open(endpoint, sdk)));
+async function openRegistrars({ endpoints, ...target }) {
+  registrars = await Promise.all(endpoints.map((endpoint) => open(endpoint, target)));
   await Promise.all(registrars.map((client, i) => client.register('other', 1 + i)));
 }
 

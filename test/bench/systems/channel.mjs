@@ -14,8 +14,15 @@ const RECONNECT = {
 
 const identity = (bytes) => bytes;
 
-export function openChannel(address) {
-  const client = new Client(address, credentials.createInsecure(), RECONNECT);
+/** With `ca`, the channel uses TLS and expects a certificate for localhost. */
+export function openChannel(address, ca = undefined) {
+  const client =
+    ca === undefined
+      ? new Client(address, credentials.createInsecure(), RECONNECT)
+      : new Client(address, credentials.createSsl(Buffer.from(ca)), {
+          ...RECONNECT,
+          'grpc.ssl_target_name_override': 'localhost',
+        });
   return {
     call: (path, message, timeoutMs = 5_000) =>
       new Promise((resolve, reject) => {

@@ -3,8 +3,10 @@
  * generators.
  */
 import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
+import { root as projectRoot } from '../../../scripts/staleness.mjs';
 import { end, freePorts, removeTempDir, start, until } from '../processes.mjs';
 import { VALUE } from '../settings.mjs';
 import { openChannel } from './channel.mjs';
@@ -56,16 +58,27 @@ export function etcdVersion() {
   }
 }
 
-export async function startEtcd({ dir, reached: mapPeerPorts }) {
-  const system = new Etcd(dir, await planMembers(dir, mapPeerPorts));
-  return startOrCleanUp(system);
+/** With `isSecured`, clients and peers use TLS, and peers present certificates. */
+export async function startEtcd({ dir, reached: mapPeerPorts, isSecured = false }) {
+  const certsDir = isSecured ? createCertificates(dir) : undefined;
+  const ca = certsDir && readFileSync(join(certsDir, 'ca.crt'), 'utf8');
+  return startOrCleanUp(new Etcd(dir, await planMembers(dir, mapPeerPorts, certsDir), ca));
 }
 
-async function planMembers(dir, mapPeerPorts) {
+/** Uses Rollcall's command, so that both systems have the same kind of key. */
+function createCertificates(dir) {
+  const certsDir = join(dir, 'certs');
+  const main = join(projectRoot, 'dist/command/main.js');
+  for (const args of [['init'], ['member', 'etcd']])
+    execFileSync(process.execPath, [main, 'cert', ...args, '--dir', certsDir], { stdio: 'ignore' });
+  return certsDir;
+}
+
+async function planMembers(dir, mapPeerPorts, certsDir) {
   const ports = await freePorts(6);
   const advertisedPorts = await mapPeerPorts([ports[1], ports[3], ports[5]]);
   return ['n1', 'n2', 'n3'].map((name, i) =>
-    planMember(dir, name, [...ports.slice(i * 2, i * 2 + 2), advertisedPorts[i]]),
+    planMember(dir, name, [...ports.slice(i * 2, i * 2 + 2), advertisedPorts[i]], certsDir),
   );
 }
 
@@ -73,9 +86,9 @@ async function planMembers(dir, mapPeerPorts) {
  * Builds a member's configuration. `advertisedPort` is the peer port at which the other members
  * reach it.
  */
-function planMember(dir, name, ports) {
+function planMember(dir, name, ports, certsDir) {
   const [client, peer, advertisedPort] = ports;
-  const url = (port) => `http://127.0.0.1:${port}`;
+  const url = (port) => `${certsDir ? 'https' : 'http'}://127.0.0.1:${port}`;
   const flags = {
     '--name': name,
     '--data-dir': join(dir, name),
@@ -84,6 +97,13 @@ function planMember(dir, name, ports) {
     '--listen-peer-urls': url(peer),
     '--initial-advertise-peer-urls': url(advertisedPort),
     '--quota-backend-bytes': QUOTA_BYTES,
+    ...(certsDir && {
+      '--cert-file': join(certsDir, 'etcd.crt'),
+      '--key-file': join(certsDir, 'etcd.key'),
+      '--peer-cert-file': join(certsDir, 'etcd.crt'),
+      '--peer-key-file': join(certsDir, 'etcd.key'),
+      '--peer-trusted-ca-file': join(certsDir, 'ca.crt'),
+    }),
   };
   const address = `127.0.0.1:${client}`;
   return {
@@ -99,10 +119,17 @@ class Etcd {
   unarySet = { path: PUT, message: encode('PutRequest', { key: KEY, value: VALUE }) };
   #dir;
   #members;
+  #ca;
 
-  constructor(dir, plans) {
+  constructor(dir, plans, ca) {
     this.#dir = dir;
-    this.#members = plans.map(withChannel);
+    this.#ca = ca;
+    this.#members = plans.map((plan) => withChannel(plan, ca));
+  }
+
+  /** Returns what each of the named clients needs for TLS, or undefined without TLS. */
+  async createCredentials(names) {
+    return this.#ca && names.map(() => ({ tls: { ca: this.#ca } }));
   }
 
   get members() {
@@ -249,8 +276,8 @@ class Etcd {
   }
 }
 
-function withChannel(plan) {
-  return { ...plan, child: undefined, channel: openChannel(plan.address) };
+function withChannel(plan, ca) {
+  return { ...plan, child: undefined, channel: openChannel(plan.address, ca) };
 }
 
 function closeAll(channels) {

@@ -7,10 +7,37 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { quantile, startGenerator } from '../generators/generator.mjs';
 import { sharedCases } from '../shared-cases.mjs';
-import { totalCpuSeconds } from '../usage.mjs';
+import { cpuPercent, cpuSeconds, totalCpuSeconds } from '../usage.mjs';
 
 const GENERATOR = fileURLToPath(new URL('../generators/notify.mjs', import.meta.url));
 const PAUSE_MS = 250;
+
+/** etcd has only the watch, so the views of `discover` compare with that. */
+const VARIANTS = [
+  { api: 'watchInstances', isSecured: false },
+  { api: 'watchInstances', isSecured: true },
+  { api: 'discover', isSecured: false, systems: ['rollcall'] },
+  { api: 'discover', isSecured: true, systems: ['rollcall'] },
+];
+
+const METRICS = [
+  { text: 'until the last knows', unit: 'ms', figureOf: ({ value }) => value },
+  {
+    text: "members' CPU per change",
+    unit: 'ms',
+    figureOf: (result) => (1000 * totalCpuSeconds(result)) / result.changes,
+  },
+  {
+    text: "callers' CPU per change",
+    unit: 'ms',
+    figureOf: ({ callersCpuSeconds, changes }) => (1000 * callersCpuSeconds) / changes,
+  },
+];
+const IDLE_METRIC = {
+  text: "members' CPU while idle",
+  unit: '% of a core',
+  figureOf: ({ idle }) => cpuPercent(idle),
+};
 
 export const notify = {
   name: 'notify',
@@ -18,41 +45,43 @@ export const notify = {
   listeners: [],
   isCold: true,
   cases: ({ callers }) =>
-    callers.flatMap((count) =>
-      sharedCases(
-        (context) => measure(context, count),
-        [
-          {
-            label: `${count} callers, until the last knows`,
-            unit: 'ms',
-            select: (result) => result,
-          },
-          {
-            label: `${count} callers, members' CPU per change`,
-            unit: 'ms',
-            select: (result) => ({
-              ...result,
-              value: (1000 * totalCpuSeconds(result)) / result.changes,
-            }),
-          },
-        ],
-      ),
+    VARIANTS.flatMap(({ api, isSecured, systems }, variantIndex) =>
+      callers.flatMap((count, countIndex) => {
+        const measuresIdle = variantIndex === 0 && countIndex === 0;
+        const prefix = `${api}, ${isSecured ? 'TLS' : 'plaintext'}, ${count} callers`;
+        return sharedCases(
+          (context) => measure(context, { api, count, measuresIdle }),
+          [...METRICS, ...(measuresIdle ? [IDLE_METRIC] : [])].map(({ text, unit, figureOf }) => ({
+            label: `${prefix}, ${text}`,
+            unit,
+            systems,
+            isSecured,
+            select: (result) => ({ ...result, value: figureOf(result) }),
+          })),
+        );
+      }),
     ),
 };
 
-async function measure({ system: { sdk, endpoints }, settings, metered }, count) {
+async function measure({ system, settings, metered }, { api, count, measuresIdle }) {
   const [callers, registrars] = [startGenerator(GENERATOR), startGenerator(GENERATOR)];
   const changes = (2_000 * settings.seconds) / PAUSE_MS;
+  const [credentials] = (await system.createCredentials(['notify'])) ?? [];
+  const target = { sdk: system.sdk, endpoints: system.endpoints, credentials };
   try {
-    await callers.request({ step: 'subscribe', sdk, endpoints, count });
-    await registrars.request({ step: 'openRegistrars', sdk, endpoints });
+    await callers.request({ step: 'subscribe', ...target, api, count });
+    await registrars.request({ step: 'openRegistrars', ...target });
     await sleep(1_000);
-    return await metered(async () => {
+    const callersStartSeconds = cpuSeconds(callers.pid);
+    const result = await metered(async () => {
       const { startsMs } = await registrars.request({ step: 'change', changes, pauseMs: PAUSE_MS });
       const { lastArrivalsMs } = await callers.request({ step: 'collect', total: count * changes });
       const times = startsMs.map((atMs, i) => lastArrivalsMs[i] - atMs).sort((a, b) => a - b);
       return { value: quantile(times, 0.5), changes, details: { longestMs: times.at(-1) } };
     });
+    const callersCpuSeconds = cpuSeconds(callers.pid) - callersStartSeconds;
+    const idle = measuresIdle ? await metered(() => sleep(2_000 * settings.seconds)) : undefined;
+    return { ...result, callersCpuSeconds, idle };
   } finally {
     await Promise.all([callers.end(), registrars.end()]);
   }

@@ -18,6 +18,7 @@ import {
 } from 'vitest';
 import { startFetchTargets } from '../../support/integrations/http/fetch-targets.js';
 import { type HttpFixture, startServer } from '../../support/integrations/http/support.js';
+import { freePorts } from '../../support/network/ports.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { install } from '../../support/system/install.js';
 import { pack } from '../../support/system/npm-pack.js';
@@ -55,6 +56,13 @@ const FILES = {
     }[process.argv[2]];
     for (const body of ['a', 'b', 'c', 'd']) await (await send(body)).text();
     console.log(await send('crash').then(({ status }) => status, () => 'failed'));
+    await client.close();`,
+  'run-post.mjs': `import { connect } from 'rollcall';
+    const client = connect({ timeoutMs: 30_000 });
+    const view = await client.discover('orders').ready({ min: 2 });
+    view.watchCalls(({ result }) => console.log(result));
+    for (const path of ['500', '303'])
+      await view.run(async ({ url }) => (await fetch(new URL(path, url), { method: 'POST' })).text()).catch(() => {});
     await client.close();`,
   'global.mjs': `const { createDispatcher } = await import('rollcall/http');
     const client = (await import('rollcall')).connect({ timeoutMs: 30_000 });
@@ -138,6 +146,23 @@ async function run(
 describe.each(Object.keys(RUNTIMES) as Runtime[])('on %s', (runtime) => {
   test('createFetch passes every case', async () => {
     expectAllCasesPass(await run(runtime, ['main.mjs']));
+  });
+
+  test('run sees a status that its function drops, and does not repeat a redirected POST', async () => {
+    const received: string[] = [];
+    const [closedPort] = await freePorts(1);
+    const location = `http://127.0.0.1:${closedPort}/`;
+    const output = await run(runtime, ['run-post.mjs'], async ({ client }) => {
+      for (let i = 0; i < 2; i++) {
+        const server = await startServer('', ({ url }, response) => {
+          received.push(url!);
+          response.writeHead(Number(url!.slice(1)), { location }).end();
+        });
+        onTestFinished(() => server.crash());
+        await client.register('orders', server.port);
+      }
+    });
+    expect({ output, received }).toEqual({ output: 'error\nerror\n', received: ['/500', '/303'] });
   });
 
   test.each(['createFetch', 'run'])(

@@ -31,7 +31,7 @@ const RESULTS = 'hello orders@host1 orders@host2 web@host1 web@host2 web@host3';
 /** Returns steps 1 to 3 of the production guide, and then the migration guide. */
 function readBlocks(): readonly string[] {
   const production = readCodeBlocks('docs/guides/production.md');
-  const last = production.findIndex(({ text }) => text.includes('access mode enforce'));
+  const last = production.findIndex(({ text }) => text.includes('access grant cert:admin'));
   const migration = readCodeBlocks('docs/guides/consul-migration.md');
   return [...production.slice(0, last + 1), ...migration].map(({ text }) => text);
 }

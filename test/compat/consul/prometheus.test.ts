@@ -1,6 +1,6 @@
 /**
- * Tests that Prometheus follows a catalog of 1,300 services with `consul_sd_configs`. It opens a
- * connection and a blocking query for each service, all at once and from one address.
+ * Tests the targets that Prometheus finds with `consul_sd_configs`. It opens a connection and a
+ * blocking query for each service, all at once and from one address.
  */
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -63,6 +63,34 @@ async function startAgent({ endpoints }: ProcessCluster): Promise<number> {
   await agent.start();
   return agent.ports.consul;
 }
+
+test.for(['a member', 'the agent'])(
+  'through %s, Prometheus keeps a canary and a drained instance as targets, which callers do not list',
+  { timeout: 200_000 },
+  async (server, context) => {
+    skipIfMissing(context, typeof command === 'string' ? command : undefined);
+    const cluster = await ProcessCluster.start({ members: 1, consul: true });
+    const client = connect(cluster.endpoints);
+    onTestFinished(() => client.close());
+    const register = (id: string, port: number, version = '7') =>
+      client.register('web', { address: '10.1.0.1', port, tags: { version } }, { id });
+    await Promise.all([register('kept', 1), register('drained', 2), register('canary', 3, '8')]);
+    await client.admin.setSplit('web', { version: 'version=8', weight: 1 });
+    await client.admin.drain('web', 'drained');
+    const port = server === 'a member' ? cluster.members[0]!.consulPort : await startAgent(cluster);
+    const { listTargets } = await startPrometheus(port);
+    const toTargets = (...ports: number[]) => ports.map((it) => `web 10.1.0.1:${it}`);
+    await expect.poll(listTargets, POLL).toEqual(toTargets(1, 2, 3));
+    // The first response came from a query without an index, and this one comes from a blocking one.
+    await register('later', 4);
+    await expect.poll(listTargets, POLL).toEqual(toTargets(1, 2, 3, 4));
+    const response = await fetch(`http://127.0.0.1:${port}/v1/health/service/web`);
+    expect(await response.json()).toMatchObject([
+      { Service: { Port: 1 } },
+      { Service: { Port: 4 } },
+    ]);
+  },
+);
 
 test.for(['a member', 'the agent'])(
   'Prometheus follows 1,300 services through %s, without a failed query or an election',

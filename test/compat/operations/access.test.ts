@@ -199,6 +199,8 @@ test('each identity of the access control page gets the documented permissions',
   await authorizeMetrics(site);
   await reportDenials(site);
   await restrictNode(site);
-  expect(await site.run('host1', findShellBlock(ACCESS, 'owner.token'))).toContain('cert:admin');
+  expect(await site.run('host1', findShellBlock(ACCESS, 'owner.token access list'))).toContain(
+    'cert:admin',
+  );
   await trustIssuers(site, path);
 }, 900_000);

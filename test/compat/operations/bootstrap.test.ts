@@ -89,15 +89,19 @@ async function bootstrapWithTls(site: Site): Promise<void> {
 
   await run(findShellBlock(CLUSTERING, 'cert init'));
   await startMembers(site, findShellBlock(CLUSTERING, '--tls-dir'));
-  await site.run(WORKSTATION, 'rollcall --ca certs/ca.crt status --wait --timeout 2m');
+  const anonymous = 'rollcall --ca certs/ca.crt tree get /';
+  expect(await site.runFailing(WORKSTATION, anonymous)).toContain('DENIED');
   expect(await site.runFailing(WORKSTATION, 'rollcall tree get /')).toContain('TLS');
-  expect(await run(`(${findShellBlock(CERTIFICATES, 'ROLLCALL_CA=')})`)).toContain('survives 1');
+  await run(findShellBlock(ACCESS, 'cert client ann'));
+  await run('rollcall status --wait --timeout 2m');
+  expect(await run(findShellBlock(CERTIFICATES, 'ROLLCALL_CA='))).toContain('survives 1');
   expect(await run(findShellBlock(CLUSTERING, 'ROLLCALL_ENDPOINTS='))).toContain('survives 1');
+  await run('rollcall backup save ann.backup');
 
-  const [token] = /^rct_\S+/m.exec(await run(`(${findShellBlock(ACCESS, 'cert client ann')})`))!;
-  expect(await site.runFailing(WORKSTATION, 'rollcall tree get /')).toContain('DENIED');
+  const token = (await run('rollcall access token create --service web')).trim();
+  await run('unset ROLLCALL_CERT ROLLCALL_KEY');
+  expect(await site.runFailing(WORKSTATION, anonymous)).toContain('DENIED');
   await run(`ROLLCALL_TOKEN=${token} rollcall tree set /config/web 1 --create`);
-  await run('rollcall --cert certs/ann.crt --key certs/ann.key backup save ann.backup');
 }
 
 test('the operations pages bootstrap a cluster without TLS, and one with it', async (context) => {

@@ -158,7 +158,7 @@ test.each([OLDEST_GRPC, NEWEST_GRPC])(
   },
 );
 
-test('with a second copy of grpc-js, the error names it and a remedy that works', async () => {
+test('with a second copy of grpc-js, the error names it and a hint that works', async () => {
   const { project, copies } = await createGrpcProject(OLDEST_GRPC, 'two-copies');
   const nested = join(dir, project, 'node_modules/rollcall/node_modules/@grpc/grpc-js');
   cpSync(join(root, 'node_modules/@grpc/grpc-js'), nested, { recursive: true });

@@ -57,8 +57,8 @@ export class SecuredRegion {
   async boot(): Promise<void> {
     await this.replaceCertificates();
     await this.startMembers();
-    await this.cli('access grant cert:admin admin');
-    await this.cli('access mode enforce');
+    const asOwner = `--endpoints ${this.addresses[0]}:8655 --token-file r0/owner.token`;
+    await readOutput(this.startCli(`access grant cert:admin admin --timeout 1m ${asOwner}`));
     this.writeFile('app.token', await this.cli('access token create app --role service'));
   }
 

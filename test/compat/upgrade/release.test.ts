@@ -11,6 +11,7 @@ import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { root } from '../../../scripts/staleness.mjs';
 import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
 import { AgentProcess } from '../../support/agent/process.js';
+import { serveHttp } from '../../support/agent/proxy.js';
 import {
   type Build,
   buildCommit,
@@ -279,6 +280,56 @@ describe.each([
     });
     expect((await agent.control('leave')).code).toBe(0);
     expect((await agent.cli.run('wait', 'files', '--until', 'gone')).code).toBe(0);
+  });
+});
+
+describe('the end of a drain', () => {
+  /** Starts an agent with files/a, whose check runs only when it starts or is asked to. */
+  async function startAgent(endpoints: readonly string[], { main }: Build) {
+    const server = { status: 200 };
+    const port = await serveHttp((_, response) => response.writeHead(server.status).end());
+    const agent = new AgentProcess(endpoints, main);
+    const checks = [{ url: '/', interval: '1h', rise: 1 }];
+    agent.writeFile('files.yaml', { service: 'files', id: 'a', port, checks });
+    await agent.start();
+    const run = (line: string) => runCli(builds.new, endpoints, line);
+    await run('wait files');
+    server.status = 503;
+    return run;
+  }
+
+  async function expectImmediateReturn(run: (line: string) => Promise<string>): Promise<void> {
+    await expect(run('drain files/a --force -- true')).rejects.toThrow(/stays drained/);
+    await run('undrain files/a');
+    expect(await run('instances files')).toMatch(/^a .* UP\b/m);
+  }
+
+  test('does not wait for the check of an agent of the release', async () => {
+    const { endpoints } = await ProcessCluster.start();
+    await expectImmediateReturn(await startAgent(endpoints, builds.released));
+  });
+
+  test('waits for the check of a new agent from `rollcall upgrade` on, without its restart', async () => {
+    const rig = await startFaultCluster({ launch: { main: builds.released.main } });
+    const operator = new Operator(rig);
+    const restart = async (name: string) => {
+      await rig.terminate(name);
+      rig.startMember(name, {});
+      await operator.run('status --wait --timeout 2m');
+    };
+    await restart('r1');
+    const run = await startAgent(operator.endpoints.slice(0, 1), builds.new);
+    await expectImmediateReturn(run);
+    await operator.expectEqualStates();
+    for (const name of ['r2', 'r3']) await restart(name);
+    await operator.run('upgrade');
+    await expect(run('drain files/a --force --wait 1s -- true')).rejects.toMatchObject({
+      code: 124,
+    });
+    // A reader of the release knows nothing of rechecks.
+    expect(await runCli(builds.released, operator.endpoints, 'instances files')).toMatch(
+      /^a .* DOWN\b/m,
+    );
   });
 });
 

@@ -122,10 +122,47 @@ test(
         before,
       );
     }
+    expect(curator.lines).not.toContain('{}');
     await east.set('web', { regions: 'east' });
     const before = curator.lines.length;
     await east.client.admin.drain('web', 'e1', { force: true });
     await curator.until(/^\{\}$/, before);
+  },
+  TIMEOUT_MS,
+);
+
+test(
+  "Curator's cache is never empty while all traffic switches between versions",
+  async (context) => {
+    skipIfMissing(context, skipReason);
+    const cluster = await startTestCluster({ members: 1, zookeeper: true });
+    onTestFinished(() => cluster.close());
+    const client = cluster.connect();
+    const register = (id: string, port: number) =>
+      client.register('web', { address: '10.0.0.1', port, tags: { v: id } }, { id });
+    const setWeight = (weight: number) =>
+      client.admin.setSplit('web', { version: 'v=green', weight }, { force: true });
+    await register('blue', 80);
+    const command = [...java('CuratorDiscovery'), cluster.members[0]!.zookeeper, 'web'];
+    const curator = new Program(command, process.cwd());
+    onTestFinished(() => curator.kill());
+    await curator.until(/^\{blue=/);
+    const switchTo = async (id: string, change: () => Promise<unknown>) => {
+      const before = curator.lines.length;
+      await change();
+      await curator.until(new RegExp(`^\\{${id}=[^,]*\\}$`), before);
+    };
+    await setWeight(0);
+    const green = await register('green', 81);
+    for (let i = 0; i < 15; i++) {
+      await switchTo('green', () => setWeight(100));
+      await switchTo('blue', () => setWeight(0));
+    }
+    await switchTo('green', () => setWeight(100));
+    await switchTo('blue', () => green.setState('DRAINING'));
+    await green.close();
+    await switchTo('green', () => register('green', 81));
+    expect(curator.lines.filter((line) => line === '{}')).toEqual([]);
   },
   TIMEOUT_MS,
 );

@@ -3,11 +3,11 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startDns } from '../../../src/agent/apis/dns.js';
 import type { InternalClient } from '../../../src/client/api/internal.js';
 import type { Client, ClientOptions } from '../../../src/client/index.js';
-import { DRAIN_WAIT_MS_MIN } from '../../../src/common/model/limits.js';
+import { DRAIN_WAIT_MS_MAX, DRAIN_WAIT_MS_MIN } from '../../../src/common/model/limits.js';
 import { startConsulServer } from '../../../src/protocols/consul/server.js';
 import { startDnsServer } from '../../../src/protocols/dns/server.js';
-import { DRAIN_WAIT_MS_MAX } from '../../../src/server/member/limits.js';
 import { startAgentCatalog } from '../../support/agent/catalog.js';
+import { createLag } from '../../support/builders/lag.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
 import { createDnsClient } from '../../support/protocols/dns/query.js';
@@ -113,7 +113,7 @@ test('blocking queries, denied reads and reports without the read permission del
   await access.setRoles('cert:ann', ['admin']);
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });
   const agent = await startAgent(member.grpc, { token: agentToken });
-  for (const service of ['secret', '']) agent.client.reportPoll(service, 5_000);
+  for (const service of ['secret', undefined]) agent.client.reportLag(createLag({ service }));
   for (const advanceMs of [21_000, 0]) {
     await poll(() => getStatus(agent, '/v1/health/service/db', token)).toBe(403);
     await poll(() => getStatus(agent, '/v1/health/service/blocked?index=1&wait=1ms')).toBe(200);
@@ -155,7 +155,7 @@ test('the drain wait survives a rolling restart while the poller sends nothing',
   };
   const poller = cluster.connect() as InternalClient;
   await register(poller, 'web');
-  poller.reportPoll('web', 10_000);
+  poller.reportLag(createLag({ lagMs: 10_000 }));
   await expectDrainWait();
   await poller.close();
   for (const { name } of cluster.members) {

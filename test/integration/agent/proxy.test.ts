@@ -467,7 +467,11 @@ describe('load balancing', () => {
     await addInstance(echoRequest);
     await fixture.send();
     const { catalog } = fixture;
-    const { instances } = await catalog.read('web', { identities: [], namespace: '' });
+    const { instances } = await catalog.read(
+      'web',
+      { identities: [], namespace: '' },
+      'inspection',
+    );
     const countViews = () => fixture.context.client.describe().discoveries.length;
     expect([instances.length, countViews()]).toEqual([1, 1]);
     await catalog.close();

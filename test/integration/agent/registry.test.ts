@@ -19,6 +19,7 @@ import {
   ttlCheck,
 } from '../../support/agent/registry.js';
 import { errorWith, mentioning } from '../../support/assertions/errors.js';
+import { disableSuspects } from '../../support/client/disable-suspects.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
@@ -114,6 +115,7 @@ describe('checks', () => {
   });
 
   test('a heartbeat restarts the TTL, and a check that stays critical deregisters', async () => {
+    await disableSuspects(cluster.endpoints[0]!, 'web');
     await agent.start();
     await agent.instances.register(apiService('web', [ttlCheck('beat', HOUR_MS)]), agent.caller());
     expect(await readStates()).toEqual(['DOWN']);
@@ -136,6 +138,7 @@ describe('checks', () => {
   });
 
   test('a check without a response gets no additional time, and the removal is final', async () => {
+    await disableSuspects(cluster.endpoints[0]!, 'web');
     await agent.start();
     const beat = () => agent.instances.report(BEAT, PASSING, agent.caller());
     await agent.instances.register(apiService('web', [ttlCheck('beat', 1_000)]), agent.caller());
@@ -332,6 +335,7 @@ describe('reload', () => {
 
 describe('restart', () => {
   test('a restart from the files that a killed agent leaves writes nothing', async () => {
+    await disableSuspects(cluster.endpoints[0]!, 'web');
     const { target, state } = await startServer();
     const services = [fileService('api', [probeCheck(target, { failuresBeforeCritical: 2 })])];
     await agent.start(services, { address: undefined });

@@ -150,9 +150,11 @@ describe('with only suspects', () => {
 });
 
 it('`rollcall services set` knows a service that has only unserved suspects', async () => {
-  await addSuspects('a', 'unserved');
+  await addSuspects('a', 'served');
+  expect(await rollcall('why web/a')).toContain('has no healthy instance');
+  await rollcall('drain web/a --force --reason repair');
   await harness.time.advance(CONTAINER_IDLE_MS + 5_000);
-  expect(await rollcall('why web/a')).toContain('(see --minimum-healthy)');
+  expect(await suspects()).toMatchObject([{ served: false }]);
   expect(await rollcall('services set web --minimum-healthy 50')).not.toMatch(/not found|typo/);
   expect(await rollcall('services set wbe --minimum-healthy 50')).toMatch(/not found.*typo/s);
 });

@@ -69,7 +69,8 @@ function listExpected(row: Row, instances: readonly Explained[], reader: Reader)
       !(reader.suspects === 'hidden' && it.isTimedOut),
   );
   const split = row.settings.findLast((it) => it.split !== undefined)?.split;
-  if (reader.weights !== 'none' || !split || served.some(hasTrait('remote'))) return served;
+  const limitsCanary = reader.weights === 'none' || reader.limitsCanary;
+  if (!limitsCanary || !split || served.some(hasTrait('remote'))) return served;
   // Without weights, the new version is omitted while it would get more than its share.
   const old = served.filter((it) => !it.traits.includes('new_version'));
   return old.length > 0 && 100 * (served.length - old.length) > split * served.length
@@ -116,7 +117,8 @@ async function expectReadersAgree(
   row: Row,
   instances: readonly Explained[],
 ) {
-  let firstShares: number[] | undefined;
+  /** By the listed instances, which depend on whether a reader omits a canary. */
+  const firstShares = new Map<string, number[]>();
   const compare = async (reader: Reader): Promise<void> => {
     const expected = [
       ...listExpected(row, instances, reader),
@@ -134,8 +136,9 @@ async function expectReadersAgree(
         .soft(toEndpointIds(endpoints.filter(({ suspect }) => suspect)), `suspects of ${message}`)
         .toEqual(toIds(expected.filter(({ reasons }) => reasons.length > 0)));
     if (reader.weights !== 'listed' || endpoints.length === 0) return;
-    firstShares ??= toShares(endpoints);
-    const errors = toShares(endpoints).map((share, i) => Math.abs(share - firstShares![i]!));
+    const key = toEndpointIds(endpoints).join();
+    const first = firstShares.get(key) ?? firstShares.set(key, toShares(endpoints)).get(key)!;
+    const errors = toShares(endpoints).map((share, i) => Math.abs(share - first[i]!));
     expect.soft(Math.max(...errors), `shares of ${message}`).toBeLessThan(ROUNDING_TOLERANCE);
   };
   await Promise.all(READERS.map(compare));

@@ -76,7 +76,7 @@ describe('an instance with weight 0 in a service that also has a weighted instan
   const critical = { ServiceID: '2', Status: 'critical', Output: mentioning('weight 0') };
 
   test('Consul reports an instance with weight 0 as critical and gives the reason', async () => {
-    expect(await getJson(CONSUL, '/v1/health/service/weights')).toMatchObject([
+    expect(await getJson(CONSUL, '/v1/health/service/weights?wait=120000ms')).toMatchObject([
       { Checks: [{ CheckID: 'serfHealth' }, { Status: 'passing', Output: '' }] },
       { Checks: [{ CheckID: 'serfHealth' }, critical] },
     ]);
@@ -84,9 +84,10 @@ describe('an instance with weight 0 in a service that also has a weighted instan
   });
 
   test.each(['health', 'catalog'])(
-    'Consul omits an instance with weight 0 from %s/service?passing',
+    'Consul omits an instance with weight 0 from %s/service for callers',
     async (endpoint) => {
-      expect(await getJson(CONSUL, `/v1/${endpoint}/service/weights?passing`)).toHaveLength(1);
+      for (const query of ['', '?passing'])
+        expect(await getJson(CONSUL, `/v1/${endpoint}/service/weights${query}`)).toHaveLength(1);
     },
   );
 
@@ -103,12 +104,16 @@ describe('an instance with weight 0 in a service that also has a weighted instan
   test('Eureka reports an instance with weight 0 as OUT_OF_SERVICE, including in apps__hashcode', async () => {
     const outOfService = { instanceId: '2', status: 'OUT_OF_SERVICE' };
     const { application } = await getJson(EUREKA, '/eureka/apps/WEIGHTS');
-    expect(application.instance).toMatchObject([{ status: 'UP' }, outOfService]);
+    expect(application.instance).toMatchObject([{ status: 'UP' }]);
     expect(await getJson(EUREKA, '/eureka/apps/WEIGHTS/2')).toMatchObject({
       instance: outOfService,
     });
     const { applications } = await getJson(EUREKA, '/eureka/apps');
     expect(applications.apps__hashcode).toMatch(/^OUT_OF_SERVICE_1_UP_/);
+    expect(applications.application).toContainEqual({
+      name: 'WEIGHTS',
+      instance: [expect.anything(), expect.objectContaining(outOfService)],
+    });
   });
 });
 

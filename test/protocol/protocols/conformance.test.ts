@@ -2,6 +2,7 @@
 
 import { expect, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
+import { describeDrainWaitRow } from '../../support/conformance/drain-wait-row.js';
 import { describeMatrix, idFromAddress, serviceNameFor } from '../../support/conformance/matrix.js';
 import { type Listeners, READERS } from '../../support/conformance/readers.js';
 import { SITUATIONS } from '../../support/conformance/situations.js';
@@ -36,3 +37,5 @@ describeMatrix({
     });
   },
 });
+
+describeDrainWaitRow(READERS);

@@ -1,5 +1,7 @@
-/** Tests that a draining instance waits for the polling clients of its own namespace. */
-import { expect, onTestFinished, test } from 'vitest';
+/** Tests that a draining instance waits for the polling clients of its own namespace, and why. */
+
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { createProgram } from '../../../src/cli/program.js';
 import { EUREKA_PROPAGATION_MS } from '../../../src/common/model/limits.js';
 import { NAMESPACE_HEADER } from '../../../src/common/rpc/service-definitions.js';
 import { startHttpServer } from '../../../src/protocols/http/server.js';
@@ -75,4 +77,61 @@ test("a drain waits for ZooKeeper's clients that list the service without a watc
   for (const registration of registrations) await registration.setState('DRAINING');
   const isDelayed = registrations.map(({ drainWaitMs }) => drainWaitMs >= POLL_INTERVAL_MS);
   expect(isDelayed).toEqual([true, false, false]);
+});
+
+/** Runs a command in this process, and returns what it prints on both streams. */
+async function runCommand(endpoint: string, command: string): Promise<string> {
+  const args = ['--endpoints', endpoint, ...command.split(' ')];
+  using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  await (await createProgram(args)).parseAsync(args, { from: 'user' });
+  return [...stdout.mock.calls, ...stderr.mock.calls].map(([text]) => text).join('');
+}
+
+async function startWithService() {
+  const harness = await Harness.start();
+  onTestFinished(() => harness.stop());
+  const client = connect(harness.address, { inspectOnly: undefined });
+  onTestFinished(() => client.close());
+  await client.register('web', { address: '10.0.0.1', port: 1 }, { id: 'a', static: true });
+  return { harness, client, run: (command: string) => runCommand(harness.address, command) };
+}
+
+test('a drain waits for an SDK client that polls beside a faster one, and names it', async () => {
+  const { harness, client, run } = await startWithService();
+  await using fast = connect(harness.address, { inspectOnly: undefined });
+  for (let ms = 0; ms <= POLL_INTERVAL_MS; ms += 200) {
+    await fast.instances('web');
+    if (ms % POLL_INTERVAL_MS === 0) await client.instances('web');
+    await harness.time.advance(200);
+  }
+  expect((await client.admin.service('web')).drainWaitMs).toBeGreaterThanOrEqual(POLL_INTERVAL_MS);
+  for (const command of ['drain web/a --dry-run --force', 'services subscribers web'])
+    expect(await run(command)).toContain('gRPC client at 127.0.0.1');
+});
+
+test('the CLI and a client with inspectOnly delay no drain', async () => {
+  const { harness, client, run } = await startWithService();
+  await using dashboard = connect(harness.address, { inspectOnly: true });
+  for (const advanceMs of [POLL_INTERVAL_MS, 0]) {
+    await dashboard.instances('web');
+    await run('instances web');
+    await harness.time.advance(advanceMs);
+  }
+  expect(await client.admin.service('web')).toMatchObject({ drainWaitMs: 250, drainWaitCause: '' });
+});
+
+test('a draining server is given the shortest wait that the service sets', async () => {
+  const { client, run } = await startWithService();
+  await run('services set web --min-drain-wait 40s');
+  const registration = await client.register(
+    'web',
+    { address: '10.0.0.2', port: 1 },
+    { static: true },
+  );
+  await registration.setState('DRAINING');
+  expect(registration.drainWaitMs).toBe(40_000);
+  expect(await run('services show web')).toMatch(/drain wait +40s.*minDrainWaitMs/);
+  await run('services set web --min-drain-wait 0');
+  expect((await client.admin.service('web')).settings.fields).toEqual({});
 });

@@ -77,6 +77,16 @@ type WeightsByAddress = Record<string, number>;
 const newVersionShare = (weights: WeightsByAddress): number =>
   (weights[NEW_ADDRESS] ?? 0) / Object.values(weights).reduce((sum, weight) => sum + weight, 0);
 
+async function readConsulWeights(query: string): Promise<WeightsByAddress> {
+  const entries: { Service: { Address: string; Weights: { Passing: number } } }[] = await getJson(
+    2,
+    `/v1/health/service/web${query}`,
+  );
+  return Object.fromEntries(
+    entries.map(({ Service }) => [Service.Address, Service.Weights.Passing]),
+  );
+}
+
 /** Readers for the protocols whose clients honor weights. */
 const WEIGHTED_READERS: Readonly<Record<string, () => Promise<WeightsByAddress>>> = {
   http: async () => {
@@ -85,15 +95,7 @@ const WEIGHTED_READERS: Readonly<Record<string, () => Promise<WeightsByAddress>>
       instances.map((instance: { id: string; weight: number }) => [instance.id, instance.weight]),
     );
   },
-  consul: async () => {
-    const entries: { Service: { Address: string; Weights: { Passing: number } } }[] = await getJson(
-      2,
-      '/v1/health/service/web?passing=1',
-    );
-    return Object.fromEntries(
-      entries.map(({ Service }) => [Service.Address, Service.Weights.Passing]),
-    );
-  },
+  'Consul, for Prometheus': () => readConsulWeights('?stale=&wait=120000ms'),
   'SRV of DNS': async () => {
     const { answers } = await createDnsClient(listenerAddress(4))(
       '_web._tcp.rollcall.internal',
@@ -114,6 +116,11 @@ const UNWEIGHTED_READERS: Readonly<Record<string, () => Promise<string[]>>> = {
     const { answers } = await createDnsClient(listenerAddress(4))('web.rollcall.internal', 'A');
     return (answers as { data: string }[]).map(({ data }) => data);
   },
+  "Consul's health": async () => Object.keys(await readConsulWeights('')),
+  "Consul's catalog": async () =>
+    (await getJson(2, '/v1/catalog/service/web')).map(
+      (entry: { ServiceAddress: string }) => entry.ServiceAddress,
+    ),
   'all of Eureka': async () => {
     const { applications } = await getJson(3, '/eureka/apps');
     return applications.application[0].instance.map(
@@ -244,25 +251,16 @@ test('an instance registered through ZooKeeper finds its own node even when a tr
 test('no protocol routes to an instance that an operator has drained, until it is undrained', async () => {
   await setSplitWeight(undefined);
   await client.admin.drain('web', NEW_ADDRESS, { force: true });
-  const consulPassing = async (): Promise<string[]> =>
-    Object.keys(await WEIGHTED_READERS.consul!());
   const eurekaUp = async (): Promise<string[]> => {
-    const { application } = await getJson(3, '/eureka/apps/WEB');
-    const all: { ipAddr: string; status: string }[] = application.instance;
+    const { applications } = await getJson(3, '/eureka/apps');
+    const all: { ipAddr: string; status: string }[] = applications.application[0].instance;
     return all.filter(({ status }) => status === 'UP').map(({ ipAddr }) => ipAddr);
   };
   const restUp = async (): Promise<string[]> =>
     (await getJson(1, '/api/v1/services/web?state=UP')).instances.map(
       ({ id }: { id: string }) => id,
     );
-  const { 'A of DNS': dns, ZooKeeper } = UNWEIGHTED_READERS;
-  const readers = {
-    http: restUp,
-    consul: consulPassing,
-    eureka: eurekaUp,
-    dns: dns!,
-    zookeeper: ZooKeeper!,
-  };
+  const readers = { ...UNWEIGHTED_READERS, http: restUp, 'all of Eureka': eurekaUp };
   const waitUntilAllServe = async (expectedAddresses: readonly string[]): Promise<void> => {
     for (const [protocol, read] of Object.entries(readers))
       await until(async () => {

@@ -1,6 +1,6 @@
 /**
- * Measures the side effects of the failure penalty in virtual time: on the shares of unequal weights,
- * and on rollouts in which only one new server is faulty.
+ * Measures the side effects of load balancing in virtual time: on the shares of unequal weights, and
+ * on rollouts in which only one new server is faulty.
  */
 import { expect, test } from 'vitest';
 import { CALL_REPORT_MS } from '../../../src/common/model/limits.js';
@@ -117,7 +117,6 @@ test.each(ROLLOUTS)(
       `one of ${size} fails ${percent} %, first step ${firstStep} %, ${callers} callers`,
       `${promoted} promoted, ${blocked} blocked, ${rolledBack} rolled back`,
     );
-    // Few callers can avoid one server among many so well that the versions look alike.
-    if (size === 5 || callers === 40) expect(promoted).toBe(0);
+    expect(promoted).toBe(0);
   },
 );

@@ -284,16 +284,15 @@ function findLostSuspects({
   return server && `finds no instance, although ${describeServer(server)} has only timed out`;
 }
 
-function findMissingInstance({
-  caller,
-  versions,
-  isComplete,
-  targets,
-  eligible,
-}: Call): string | undefined {
+function findMissingInstance(call: Call): string | undefined {
+  const { caller, versions, isComplete, targets, eligible } = call;
   if (!isComplete || targets.length === 0 || caller.role === 'primary') return undefined;
   const server = eligible.find(
-    (other) => other.weight > 0 && versions.isActive(other) && !targets.includes(other),
+    (other) =>
+      other.weight > 0 &&
+      versions.isActive(other) &&
+      !targets.includes(other) &&
+      !mayBeSmallCanary(call, other),
   );
   return server && `does not find ${describeServer(server)}`;
 }
@@ -369,12 +368,23 @@ function mayBeIdle({ truth, service, versions, targets }: Call, server: Server):
     .some((version) => versions.idlesOthers(version));
 }
 
+/** Consul's lists omit the new version of a split while it would exceed its share. */
+function mayBeSmallCanary(call: Call, { version }: Server): boolean {
+  const { caller, service, versions, targets, endpoints } = call;
+  const { split } = versions.progress;
+  if (caller.via !== 'consul' || split?.version !== version) return false;
+  const hasOldTarget = targets.some((it) => [...it.versions].some((other) => other !== version));
+  const count = service.servers.filter((it) => [...it.versions].includes(version)).length;
+  return hasOldTarget && 100 * count > split.weight * (count + endpoints.length);
+}
+
 /** A weight of 0 and a version policy are settings, which exclude an instance beside another one. */
 function findWithheldInstance(call: Call): string | undefined {
   const { caller, targets, isComplete } = call;
   if (caller.role === 'primary' || (targets.length > 0 && !isComplete)) return undefined;
   const isExcluded = (server: Server) =>
-    targets.length > 0 && (server.weight === 0 || mayBeIdle(call, server));
+    targets.length > 0 &&
+    (server.weight === 0 || mayBeIdle(call, server) || mayBeSmallCanary(call, server));
   const entry = listOwedEntries(call).find(
     (servers) => !servers.some((server) => targets.includes(server) || isExcluded(server)),
   );

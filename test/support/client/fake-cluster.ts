@@ -312,11 +312,12 @@ class FakeStream implements ChannelStream {
     queueMicrotask(() => this.#isClosed || this.#handler.onEnd(error));
   }
 
-  #shouldBreakStream({ set, create, delete: deletion, get }: Operation): boolean {
+  #shouldBreakStream({ set, create, delete: deletion, get, watch }: Operation): boolean {
     const { breakStreamOnPath } = this.#member;
     if (breakStreamOnPath === undefined) return false;
     return (
-      breakStreamOnPath === '*' || (set ?? create ?? deletion ?? get)?.path === breakStreamOnPath
+      breakStreamOnPath === '*' ||
+      (set ?? create ?? deletion ?? get ?? watch)?.path === breakStreamOnPath
     );
   }
 

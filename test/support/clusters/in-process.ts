@@ -10,6 +10,7 @@ export async function startTestCluster(
 ): Promise<testing.TestCluster> {
   const cluster = await testing.startTestCluster(options);
   const connect = cluster.connect.bind(cluster);
-  cluster.connect = (clientOptions) => connect({ timeoutMs: WAIT_TIMEOUT_MS, ...clientOptions });
+  cluster.connect = (clientOptions) =>
+    connect({ timeoutMs: WAIT_TIMEOUT_MS, inspectOnly: true, ...clientOptions });
   return cluster;
 }

@@ -1,4 +1,5 @@
 /** fast-check arbitraries for peer messages between members, and a helper that encodes them. */
+
 import fc from 'fast-check';
 import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import { encodePeerMessage } from '../../../src/common/codec/peer-messages.js';
@@ -17,6 +18,7 @@ import {
   type PeerMessage,
   type SessionEpoch,
 } from '../../../src/common/model/peer-messages.js';
+import { LAG_SCOPES } from '../../../src/common/model/reader-lag.js';
 import { anyRaftMessage } from './arbitraries.js';
 
 export const anyText = () => fc.string({ unit: 'grapheme', maxLength: 40 });
@@ -146,6 +148,16 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       httpAddress: anyText(),
       peerAuth: fc.constantFrom(...PEER_AUTH_MODES),
       slowReaders: fc.array(fc.record({ service: anyText(), needsMs: anyNumber() })),
+      readerLags: fc.array(
+        fc.record({
+          root: anyText(),
+          service: anyText(),
+          scope: fc.constantFrom(...LAG_SCOPES),
+          lagMs: anyNumber(),
+          ttlMs: anyNumber(),
+          reader: anyText(),
+        }),
+      ),
       callCounts: fc.array(
         fc.record({ service: anyText(), requests: anyNumber(), failures: anyNumber() }),
       ),

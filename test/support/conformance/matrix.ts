@@ -341,11 +341,14 @@ function expectedRouting(situation: Situation, reader: Reader) {
   if (reader.excludesCopies && situation.remote?.some((id) => id in shares))
     return { shares: {}, suspects: [] };
   const { suspects = [], unweighted = Object.keys(shares) } = situation;
-  const ids = reader.weights === 'none' ? unweighted : Object.keys(shares);
+  const ids = reader.weights === 'none' || reader.limitsCanary ? unweighted : Object.keys(shares);
   const { withoutSuspects = ids.filter((id) => !suspects.includes(id)) } = situation;
   const servedIds = reader.suspects === 'hidden' ? withoutSuspects : ids;
-  const expectedShare = (id: string) =>
-    reader.weights === 'none' ? 100 / servedIds.length : shares[id]!;
+  const listedShare = ids.reduce((sum, id) => sum + shares[id]!, 0);
+  const expectedShare = (id: string) => {
+    if (reader.weights === 'none') return 100 / servedIds.length;
+    return ids === situation.unweighted ? (100 * shares[id]!) / listedShare : shares[id]!;
+  };
   return {
     shares: Object.fromEntries(servedIds.map((id) => [id, expectedShare(id)])),
     suspects: reader.suspects === 'marked' ? suspects : [],

@@ -66,6 +66,8 @@ export interface Reader {
    * `hidden` from clients.
    */
   readonly suspects: 'marked' | 'unmarked' | 'hidden';
+  /** Set if, like one without weights, the protocol omits a new version that would exceed its share. */
+  readonly limitsCanary?: true;
   /** Set if the protocol's query asks only for instances whose checks all pass. */
   readonly excludesWarnings?: true;
   /** Set if the protocol lists only the instances of its own region. */
@@ -76,6 +78,8 @@ export interface Reader {
   readonly failsIfUnknown?: true;
   /** Set if the view is updated by notifications, so that it matters when it was opened. */
   readonly isStream?: true;
+  /** Set if the client calls no instance of an earlier read, so that a drain need not wait for it. */
+  readonly keepsNoList?: true;
   /**
    * Set if a member without a leader rejects new clients of this protocol. Existing clients keep
    * their lists.
@@ -194,6 +198,7 @@ const restList: Reader = {
 
 const restPick: Reader = {
   name: 'REST pick',
+  keepsNoList: true,
   weights: 'sampled',
   suspects: 'marked',
   open: ({ http }, service) => ({
@@ -346,6 +351,7 @@ interface ConsulEntry {
 const consulPassing: Reader = {
   name: 'Consul ?passing',
   weights: 'listed',
+  limitsCanary: true,
   suspects: 'marked',
   excludesWarnings: true,
   listsWorkers: true,
@@ -396,6 +402,7 @@ const eureka: Reader = {
  */
 const prometheus: Reader = {
   name: 'Prometheus',
+  keepsNoList: true,
   excludesCopies: true,
   weights: 'listed',
   suspects: 'marked',

@@ -150,10 +150,11 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'split at 5, old side timed out', instances: BOTH_VERSIONS, split: 5, timedOut: ABC, shares: NEW_THIRDS },
   { name: 'split at 0, old side gone', instances: ABX, split: 0, deregistered: AB, shares: { x: 100 } },
   { name: 'split at 0, old side timed out', instances: BOTH_VERSIONS, split: 0, timedOut: ABC, shares: THIRDS, suspects: ABC, withoutSuspects: XYZ },
+  { name: 'split at 0, an old side of two timed out', instances: [...AB, ...XYZ], split: 0, timedOut: AB, shares: NEW_THIRDS },
   { name: 'split at 0, all timed out', instances: BOTH_VERSIONS, split: 0, timedOut: BOTH_VERSIONS, shares: THIRDS, suspects: ABC },
 
   { name: 'one timeout', instances: ABC, timedOut: ['c'], shares: HALVES },
-  { name: 'two of two timed out', instances: AB, timedOut: AB, shares: {} },
+  { name: 'two of two timed out', instances: AB, timedOut: AB, shares: HALVES, suspects: AB },
   { name: 'three of four timed out', instances: ABCD, timedOut: ABC, shares: { d: 100 } },
   { name: 'all timed out', instances: ABC, timedOut: ABC, shares: THIRDS, suspects: ABC },
   { name: 'all timed out, suspects turned off', instances: ABC, suspectTimeoutMs: 0, timedOut: ABC, shares: {} },

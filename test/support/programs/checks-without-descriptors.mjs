@@ -33,6 +33,7 @@ monitor.reportTo({
     return { revision: 1 };
   },
   markStarted: async () => ({ revision: 2 }),
+  onRecheck: () => {},
 });
 void monitor.start();
 const waitUntil = async (condition) => {

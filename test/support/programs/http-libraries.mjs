@@ -100,8 +100,8 @@ await client.register('files', { address: '127.0.0.1', port: 2 }, { id: 'dead' }
 const view = await client
   .discover('files', { balancing: { ejection: false, breaker: false } })
   .ready({ min: 2 });
-const acquire = view.acquire.bind(view);
-view.acquire = (options) => acquire({ ...options, prefer: 'dead' });
+const acquire = view.acquireOrWait.bind(view);
+view.acquireOrWait = (options, tried) => acquire({ ...options, prefer: 'dead' }, tried);
 const control = await record(`http://127.0.0.1:${port}`, {
   agent: new http.Agent({ keepAlive: true }),
   fetch,

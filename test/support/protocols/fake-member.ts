@@ -45,7 +45,7 @@ export function createFakeMemberContext(
       forward: () =>
         Promise.reject(new Error('the fake member cannot forward requests to other members')),
     },
-    readers: { recordPoll: () => {}, waitMs: () => 250 },
+    drainWaits: { record: () => {}, get: () => ({ waitMs: 250, cause: undefined }) },
     regions: new TreeState().regions,
     clusterVersion: 1,
     revision: 0,

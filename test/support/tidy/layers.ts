@@ -168,7 +168,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'undici node:',
   },
   'client/integrations/shared': {
-    imports: 'common/model common/catalog common/lib/time',
+    imports: 'common/model common/catalog common/lib/time common/lib/async',
     types: 'client',
     packages: 'node:',
   },

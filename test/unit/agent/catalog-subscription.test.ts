@@ -39,15 +39,15 @@ function setUp({ hasFile = true } = {}) {
   const load = async () =>
     hasFile ? cachedInstanceList({ instances: IDS.slice(50).map(instance) }) : undefined;
   const markDirty = vi.fn();
-  const subscribe = vi.fn((_: (event: WatchEvent) => void) => {});
+  const deliverTo = vi.fn();
   const assembler = { pendingNodes: [] as readonly unknown[] };
   const client = {
     diskCache: { open: () => ({ load, markDirty, end: () => {} }) },
     getUnconfirmedMs: () => Number.POSITIVE_INFINITY,
-    watch: () => ({ subscribe, close: async () => {}, assembler }),
+    watch: () => ({ deliverTo, close: async () => {}, assembler }),
   };
   const view = new CatalogSubscription({ client, time, logger: NOOP_LOGGER } as never).start();
-  const send = (...events: WatchEvent[]) => events.forEach(subscribe.mock.calls[0]![0]);
+  const send = (...events: WatchEvent[]) => events.forEach(deliverTo.mock.calls[0]![0].onEvent);
   const count = () => view.getState().services.get('s')?.length;
   return { clock, view, send, count, markDirty, client, assembler };
 }

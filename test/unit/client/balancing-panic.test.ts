@@ -8,6 +8,7 @@ import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions, BalancingOptions } from '../../../src/client/index.js';
 import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { excludeTried } from '../../support/client/retrying-call-deps.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { seededRandom } from './balancers/support.js';
 import { MAX_RANDOM, makeInstances } from './health/fixtures.js';
@@ -144,7 +145,8 @@ test('when two of three instances hang, they get few calls and no idempotent cal
     resolveBalancingConfig({}, UNSET_SETTINGS, ''),
   );
   balancing.setInstances(makeInstances(3));
-  const acquire = (options: AcquireOptions) => balancing.acquire(options)!;
+  const acquire = (options: AcquireOptions, tried) =>
+    balancing.acquire(excludeTried(options, tried))!;
   const hungAttempts: number[] = [];
   const send = ({ id }: { readonly id: string }, { attempt }: { readonly attempt: number }) => {
     if (id === 'i0') return new Promise((resolve) => time.after(10, () => resolve(id)));
@@ -173,7 +175,8 @@ test('with two of three instances hung, no call fails once their breakers are op
   const { balancing, time } = setUpWithOpenBreakers(3, ['i1', 'i2'], {
     breaker: { minCalls: 10, openMs: 120_000 },
   });
-  const acquire = (acquireOptions: AcquireOptions) => balancing.acquire(acquireOptions)!;
+  const acquire = (options: AcquireOptions, tried) =>
+    balancing.acquire(excludeTried(options, tried))!;
   const send = ({ id }: { readonly id: string }) =>
     id === 'i0' ? Promise.resolve() : new Promise<void>(() => {});
   let failures = 0;
@@ -213,4 +216,40 @@ describe('a retry that has tried every healthy instance', () => {
     expect(balancing.acquire({ attempt: 2, exclude: ['i0'] })).toBeUndefined();
     balancing.close();
   });
+});
+
+test('a call reaches the one healthy instance however many are busy with probes', async () => {
+  const ids = makeInstances(40).map(({ id }) => id);
+  const { balancing, time, acquireMany } = setUpWithOpenBreakers(41, ids);
+  await time.advance(5_100);
+  expect(acquireMany(500).ids.filter((id) => id === 'i40')).toHaveLength(500 - 40 * 3);
+  balancing.close();
+});
+
+test('when panic mode ends, every instance keeps its share of concurrent calls', async () => {
+  const ids = ['i0', 'i1', 'i2'];
+  const { balancing, time, acquireMany } = setUpWithOpenBreakers(3, ids);
+  for (const handle of acquireMany(9).picked) handle.report('error');
+  await time.advance(5_100);
+  for (let i = 0; i < 3; i++) balancing.acquire({ exclude: ['i1', 'i2'] })!.report('ok');
+  expect(balancing.summary.isPanic).toBe(false);
+  expect(acquireMany(90).ids.filter((id) => id === 'i0').length).toBeLessThan(35);
+  balancing.close();
+});
+
+test('a failed early probe continues an ejection without making it longer', async () => {
+  const { balancing, time, eventTypes } = setUpWithOpenBreakers(2, [], { ejection: {} });
+  const call = (other: string, result: 'ok' | 'error') =>
+    balancing.acquire({ exclude: [other] })!.report(result);
+  for (let i = 0; i < 5; i++) call('i1', 'error');
+  await time.advance(10_000);
+  call('i0', 'error');
+  call('i0', 'ok');
+  call('i1', 'error');
+  expect(balancing.describe('i0')).toMatchObject({ breaker: 'CLOSED', ejectedForMs: 20_000 });
+  await time.advance(20_000);
+  for (let i = 0; i < 5; i++) call('i1', 'error');
+  expect(balancing.describe('i0')).toMatchObject({ breaker: 'CLOSED', ejectedForMs: 60_000 });
+  expect(eventTypes).toEqual(['ejected', 'readmitted', 'ejected', 'readmitted', 'ejected']);
+  balancing.close();
 });

@@ -47,11 +47,8 @@ describe.each(sampleRows(ROWS, ROWS.length))(
   '$policy with $name and a failure rate of $failureRate on all instances',
   ({ failureRate, ...options }) => {
     test('instances of equal weight receive equal shares', () => {
-      // Under any policy, such a caller soon sees five consecutive errors and ejects an instance.
-      const wouldEject = options.name === 'one busy caller' && failureRate === 0.2;
-      const balancing = wouldEject ? { ejection: false as const } : {};
       const servers = createServers(5, { failureRate });
-      const counts = new BalancingModel({ ...options, servers, balancing }).run(CALLS);
+      const counts = new BalancingModel({ ...options, servers }).run(CALLS);
       for (const { requests } of counts) expectWithinTenth(requests, CALLS / 5);
     });
 

@@ -11,6 +11,7 @@ import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
 import { RollcallError } from '../../../src/common/model/errors.js';
 import { collectUncaught } from '../../support/assertions/uncaught.js';
 import { instance } from '../../support/builders/instance.js';
+import { excludeTried } from '../../support/client/retrying-call-deps.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 
 function setUp(...ids: readonly string[]) {
@@ -32,8 +33,8 @@ function setUp(...ids: readonly string[]) {
   balancing.setInstances(ids.map((id) => instance({ id })));
   const calls: CallEvent[] = [];
   const subscription = balancing.calls.watch((call) => calls.push(call));
-  const acquire = (acquireOptions: AcquireOptions): PickHandle => {
-    const picked = balancing.acquire(acquireOptions);
+  const acquire = (acquireOptions: AcquireOptions, tried?): PickHandle => {
+    const picked = balancing.acquire(excludeTried(acquireOptions, tried));
     if (picked === undefined) throw new RollcallError('NO_INSTANCE', 'nobody');
     return picked;
   };

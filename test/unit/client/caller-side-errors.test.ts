@@ -8,6 +8,7 @@ import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
 import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
+import { excludeTried } from '../../support/client/retrying-call-deps.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 import { MIN_RANDOM, makeInstances } from './health/fixtures.js';
 
@@ -24,16 +25,18 @@ function setUp(count = 5) {
   balancing.setInstances(makeInstances(count));
   const results: string[] = [];
   balancing.calls.watch(({ id, result }) => void results.push(`${id} ${result}`));
-  const acquire = (options: AcquireOptions) => {
-    const picked = balancing.acquire(options);
+  const acquire = (options: AcquireOptions, tried) => {
+    const picked = balancing.acquire(excludeTried(options, tried));
     if (picked === undefined) throw new Error('nobody');
     return picked;
   };
   return { deps: { time, acquire, maxAttempts: 3 }, time, results };
 }
 
-function createEmfileError(): Error {
-  const cause = Object.assign(new Error('connect EMFILE 127.0.0.1:80'), { code: 'EMFILE' });
+function createEmfileError(port?: number): Error {
+  const [{ address, port: instancePort }] = makeInstances(1);
+  const fields = { code: 'EMFILE', address, port: port ?? instancePort };
+  const cause = Object.assign(new Error('connect EMFILE'), fields);
   return new TypeError('fetch failed', { cause });
 }
 
@@ -84,7 +87,7 @@ describe('a call that fails because the caller is out of file descriptors', () =
 
   test('an EMFILE error for a connection to another service is retried only if the call is idempotent', async () => {
     const { deps, time, results } = setUp();
-    const send = () => Promise.reject(Object.assign(createEmfileError(), { port: 5432 }));
+    const send = () => Promise.reject(createEmfileError(5432));
     await expect(runWithRetries(deps, send)).rejects.toThrow('ulimit -n');
     expect(results).toHaveLength(1);
     const idempotentAssertion = expect(

@@ -147,6 +147,18 @@ describe.each(['p2c', 'p2c-ewma'] as const)('%s', (policy) => {
     expect(pickIds()).toEqual(['new']);
   });
 
+  test.each([
+    [99.99, ['new', 'new2']],
+    [100, ['new2']],
+  ])('at a split of %d, a failure of a new instance leaves the picks %j', (weight, ids) => {
+    const split = { ...MOSTLY_NEW.split, weight };
+    const { balancer, call, pickIds } = setUp([NEW], {}, { split });
+    balancer.setInstances([A, B, NEW, { ...NEW, id: 'new2' }]);
+    call('new2', 'ok');
+    balancer.acquire({ exclude: ['new2'] })!.report('error', 1);
+    expect(pickIds()).toEqual(ids);
+  });
+
   test('calls that fall back to the old version avoid its failed instance', () => {
     const { call, pickIds } = setUp([A, B, NEW], {}, MOSTLY_NEW);
     for (let i = 0; i < 5; i++) call('new', 'error');

@@ -34,7 +34,7 @@ function setUpStalled() {
   };
   const discovery = new ServiceDiscovery(discoveryDeps, 's', {});
   let lastId = 0;
-  const [startMessage] = watches.takeMessages(() => ++lastId);
+  const [startMessage] = watches.takeMessages(() => ++lastId).messages;
   watches.receive(startMessage!.id, snapshot(5, nodes('ab')));
   watches.confirm(5);
   expect([discovery.state, discovery.ageMs]).toEqual(['LIVE', 0]);

@@ -36,6 +36,29 @@ describe('an operation that breaks every stream', () => {
     expect(await healthyRead).toBeUndefined();
   });
 
+  test.each([0, 1, 100])(
+    'a watch that breaks every stream fails with PROTOCOL, and %i others and the calls go on',
+    async (count) => {
+      const { time, tree, countConnections } = setUpWithProtocolError('/bad');
+      const paths = Array.from({ length: count }, (_, i) => `/x${i}`);
+      const ended: string[] = [];
+      const watches = paths.toSpliced(count / 3, 0, '/bad').map((path) => {
+        const watch = tree.watch(path);
+        watch.subscribe(
+          () => undefined,
+          (error) => ended.push(`${path} ${error?.code}`),
+        );
+        return watch;
+      });
+      const read = tree.get('/x', { timeoutMs: 30_000 });
+      await time.advance(30_000);
+      expect(await read).toBeUndefined();
+      expect(ended).toEqual(['/bad PROTOCOL']);
+      expect(watches.filter(({ revision }) => revision > 0).length).toBe(count);
+      expect(countConnections()).toBeLessThan(30);
+    },
+  );
+
   test('a write that breaks every stream is not resent long after its caller has timed out', async () => {
     const { time, tree, countConnections } = setUpWithProtocolError('/bad');
     const poisonedCall = captureError(tree.set('/bad', 'poison', { timeoutMs: 30 }));

@@ -5,8 +5,8 @@
 import { getEventListeners } from 'node:events';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { WeightedEndpoint } from '../../../src/client/balancers/policy-interfaces.js';
+import { EventBuffer } from '../../../src/client/core/event-buffer.js';
 import { ObservableValue } from '../../../src/client/core/observable.js';
-import { EventBuffer } from '../../../src/client/core/watch.js';
 import { type CallOutcome, CountedPick } from '../../../src/client/discovery/load-balancer.js';
 import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
@@ -30,7 +30,7 @@ function createFakePool(...ids: readonly string[]) {
   const picks = ids.map(
     (id) =>
       ({
-        instance: { id, port: 80, ports: { admin: 81 } },
+        instance: { id, address: '127.0.0.1', port: 80, ports: { admin: 81 } },
         load: { active: 0 },
       }) as never as WeightedEndpoint,
   );
@@ -42,9 +42,9 @@ function createFakePool(...ids: readonly string[]) {
       void results.push(`${pick.instance.id} ${result}`),
   };
   const repeated: boolean[] = [];
-  const acquire = ({ exclude = [], ...options }: AcquireOptions) => {
+  const acquire = (options: AcquireOptions, tried) => {
     if (repeated.push(options.repeated ?? false) > MAX_TOTAL_ATTEMPTS) throw new Error('spent');
-    const pick = picks.find(({ instance }) => !exclude.includes(instance.id));
+    const pick = picks.find(({ instance }) => !tried.some(({ id }) => id === instance.id));
     if (pick === undefined) throw new RollcallError('NO_INSTANCE', 'none left');
     return new CountedPick(pick, deps);
   };
@@ -53,7 +53,9 @@ function createFakePool(...ids: readonly string[]) {
 }
 
 function connectionRefusedError(): Error {
-  return Object.assign(new Error('fetch failed'), { cause: { code: 'ECONNREFUSED' } });
+  return Object.assign(new Error('fetch failed'), {
+    cause: { code: 'ECONNREFUSED', address: '127.0.0.1', port: 80 },
+  });
 }
 
 describe('SDK calls to a load-balanced instance', () => {
@@ -80,11 +82,11 @@ describe('SDK calls to a load-balanced instance', () => {
   });
 
   test('a refused call is not retried on instances that share the refusing address and port', async () => {
-    const getIdsAtSameAddress = ({ id }: { readonly id: string }) =>
-      id === 'c' ? ['c'] : ['a', 'b'];
+    const listAtSameAddress = ({ id }: { readonly id: string }) =>
+      id === 'c' ? [{ id }] : [{ id: 'a' }, { id: 'b' }];
     const attempts: string[] = [];
     const call = runWithRetries(
-      { ...createFakePool('a', 'b', 'c'), getIdsAtSameAddress },
+      { ...createFakePool('a', 'b', 'c'), listAtSameAddress },
       async ({ id }) => {
         attempts.push(id);
         throw connectionRefusedError();
@@ -167,7 +169,11 @@ describe('SDK calls to a load-balanced instance', () => {
     const attempts: number[] = [];
     const refusedAt = (port: number) => async () => {
       attempts.push(port);
-      throw Object.assign(new Error(`refused at ${port}`), { code: 'ECONNREFUSED', port });
+      throw Object.assign(new Error(`refused at ${port}`), {
+        code: 'ECONNREFUSED',
+        address: '127.0.0.1',
+        port,
+      });
     };
     await expect(runWithRetries(createFakePool('a', 'b'), refusedAt(5432))).rejects.toThrow('5432');
     await expect(runWithRetries(createFakePool('a', 'b'), refusedAt(81))).rejects.toThrow('81');

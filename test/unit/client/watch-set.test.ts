@@ -25,7 +25,7 @@ function setUp() {
   });
   let lastId = 0;
   const takeId = (): number => ++lastId;
-  const send = () => watches.takeMessages(takeId);
+  const send = () => watches.takeMessages(takeId).messages;
   return { watches, send };
 }
 

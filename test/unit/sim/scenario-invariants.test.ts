@@ -132,16 +132,13 @@ test('failing all calls beside a majority that responds violates J, unless an ex
   expect(excuses.map(failsAllCalls)).toEqual(excuses.map(() => false));
 });
 
-test('three servers that time out together must be served, but two need not', () => {
-  for (const [count, rules] of [
-    [3, ['no-suspect']],
-    [2, []],
-  ] as const) {
+test('servers that time out must be served if none is healthy, however few they are', () => {
+  for (const count of [3, 2]) {
     const { truth, c, change, check } = setUp('agent-file');
     change(() => Object.assign(c.host, { isAgentRunning: true }));
     if (count === 2) change(crash(c));
     change(() => Object.assign(truth.hosts.get('h1')!, { isAgentRunning: false }));
-    expect(check([])).toEqual(rules);
+    expect(check([])).toEqual(['no-suspect']);
   }
 });
 

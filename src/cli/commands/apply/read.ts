@@ -13,14 +13,16 @@ import {
   servicePath,
 } from '../../../common/codec/instance.js';
 import { decodeServiceNode } from '../../../common/codec/service-node.js';
+import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { ignoreErrorCodes } from '../../../common/model/errors.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
-import type { Host } from '../../../common/model/hosts.js';
 import { DEFAULT_NAMESPACE } from '../../../common/model/namespace.js';
 import { lastPathSegment, ROOT } from '../../../common/model/path.js';
+import { hasPrimaryTag } from '../../../common/model/primary.js';
 import { LOCAL_ONLY } from '../../../common/model/regions.js';
 import { resolveNamespace } from '../../command-helpers.js';
 import { note } from '../../output.js';
+import { readInBatches } from './batches.js';
 import { validateExport } from './files.js';
 import type { ServiceState } from './ownership.js';
 import { findDenial, findOperateDenial, type GetClient } from './permissions.js';
@@ -106,8 +108,12 @@ async function* listOperatedServices(client: Client): AsyncIterable<TreeNode> {
 async function readCatalog(client: Client, namespace: string, nodes: AsyncIterable<TreeNode>) {
   const resources: Resource[] = [];
   let managedNodes = 0;
-  for await (const node of nodes) {
-    const resource = await fromNode(client, namespace, node);
+  const listed: TreeNode[] = [];
+  for await (const node of nodes)
+    if (isServicePath(node.path) || node.stat.kind === 'persistent') listed.push(node);
+  const decoded = await readInBatches(listed, (node) => fromNode(client, namespace, node));
+  for (const [index, node] of listed.entries()) {
+    const resource = decoded[index];
     if (resource === undefined) continue;
     if (!isUnset(resource)) {
       // Clients can write catalog nodes directly, without validation.
@@ -139,27 +145,39 @@ export async function readServiceStates(
     ...declared.filter((it) => !current.has(getResourceKey(it))),
     ...state.resources.filter((it) => prune && !desired.has(getResourceKey(it))),
   ];
+  const instances = candidates.flatMap((it) =>
+    it.kind === 'Instance' && state.unmanaged.has(it.namespace) ? it : [],
+  );
   const services = new Map<string, ServiceState>();
-  const hostsByNamespace = new Map<string, readonly Host[]>();
-  for (const resource of candidates.sort(compareResources)) {
-    if (resource.kind !== 'Instance' || !state.unmanaged.has(resource.namespace)) continue;
-    const [key, { service }] = [getServiceKey(resource), toInstanceFields(resource)];
-    if (services.has(key)) continue;
-    const client = await getClient(resource.namespace);
-    const hosts =
-      hostsByNamespace.get(resource.namespace) ??
-      (prune ? await client.admin.hosts({ recordsOnly: true }) : []);
-    hostsByNamespace.set(resource.namespace, hosts);
-    services.set(key, { ...(await readServiceState(client, service)), hosts });
+  for (const [namespace, items] of groupBy(instances, (it) => it.namespace)) {
+    const client = await getClient(namespace);
+    const hosts = prune ? await client.admin.hosts({ recordsOnly: true }) : [];
+    // An author who may not list all overrides reads those of each service.
+    const allOverrides = await client.admin.overrides().catch(ignoreErrorCodes('DENIED'));
+    const overridesByService = allOverrides && groupBy(allOverrides, (it) => it.service);
+    await readInBatches([...groupBy(items, getServiceKey)], async ([key, resources]) => {
+      const { service } = toInstanceFields(resources[0]!);
+      const known = {
+        ...(overridesByService && { overrides: overridesByService.get(service) ?? [] }),
+        // Departures matter only to a claim to the primary role.
+        ...(!resources.some(({ tags }) => hasPrimaryTag(tags)) && { departures: [] }),
+      };
+      services.set(key, { ...(await readServiceState(client, service, known)), hosts });
+    });
   }
   return services;
 }
 
-export async function readServiceState(client: Client, service: string): Promise<ServiceState> {
+/** Reads the parts of a service's state that are not `known`. */
+export async function readServiceState(
+  client: Client,
+  service: string,
+  known: Partial<ServiceState> = {},
+): Promise<ServiceState> {
   const [{ instances }, overrides, departures] = await Promise.all([
     client.instances(service, LOCAL_ONLY),
-    client.admin.overrides({ service }),
-    client.admin.departures(service),
+    known.overrides ?? client.admin.overrides({ service }),
+    known.departures ?? client.admin.departures(service),
   ]);
   return { instances, overrides, departures };
 }

@@ -1,5 +1,5 @@
 /** Runs `rollcall apply` and `rollcall export`. */
-import { diffLines } from 'diff';
+
 import type { Client } from '../../../client/index.js';
 import { count } from '../../../common/format/units.js';
 import { DEFAULT_NAMESPACE } from '../../../common/model/namespace.js';
@@ -8,13 +8,14 @@ import { EXIT, Exit, Failure } from '../../errors.js';
 import { warnOfUnknownIssuer } from '../../hints/unknown-issuer.js';
 import { note, printLine, printText } from '../../output.js';
 import { checkStorageReserve } from '../quota.js';
+import { splitIntoBatches } from './batches.js';
 import { DeregistrationGuard } from './deregistration-guard.js';
 import { formatResources, readDeclarations, withFileErrors, writeResources } from './files.js';
 import { checkPermissions, type GetClient } from './permissions.js';
 import { type Change, planChanges } from './plan.js';
 import { readClusterState, readServiceStates } from './read.js';
 import { describeResource, indexResources, type Resource } from './resources.js';
-import { type WriteOptions, writeChange } from './write.js';
+import { type WriteOptions, writeBatch } from './write.js';
 
 export interface ApplyFlags extends Flags {
   readonly file: string;
@@ -39,7 +40,7 @@ export function runApply(command: Command, client: Client, flags: ApplyFlags): P
       warnOfUnknownIssuers(declared, prune ? [] : state.resources);
     for (const { resource, reason } of skipped) note(`${describeResource(resource)}: ${reason}`);
     if (changes.length === 0) printText('no changes');
-    if (flags.dryRun) for (const change of changes) printDiff(change);
+    if (flags.dryRun) for (const change of changes) await printDiff(change);
     for (const { action, resource } of changes)
       if (resource.kind === 'StorageQuota' && action !== 'delete' && !force)
         await checkStorageReserve(client, resource.bytes);
@@ -61,17 +62,22 @@ async function writeChanges(
   changes: readonly Change[],
   options: WriteOptions,
 ): Promise<void> {
-  for (const [index, change] of changes.entries()) {
-    const { action, resource } = change;
-    try {
-      await writeChange(getClient, change, options);
-    } catch (error) {
-      note(
-        `failed to ${action} ${describeResource(resource)}, after ${index} of ${count(changes.length, 'change')}; the command can be repeated`,
-      );
-      throw error;
+  let writtenCount = 0;
+  for (const batch of splitIntoBatches(changes)) {
+    const results = await writeBatch(getClient, batch, options);
+    for (const [index, change] of batch.entries()) {
+      if (results[index]!.status === 'rejected') continue;
+      printChange(`${change.action}d`, change);
+      writtenCount++;
     }
-    printChange(`${action}d`, change);
+    for (const [index, result] of results.entries()) {
+      if (result.status === 'fulfilled') continue;
+      const { action, resource } = batch[index]!;
+      note(
+        `failed to ${action} ${describeResource(resource)}, after ${writtenCount} of ${count(changes.length, 'change')}; the command can be repeated`,
+      );
+      throw result.reason;
+    }
   }
 }
 
@@ -108,7 +114,8 @@ function printChange(verb: string, { resource, dependents = [] }: Change): void 
   for (const dependent of dependents) printText(`  with ${dependent}`);
 }
 
-function printDiff(change: Change): void {
+async function printDiff(change: Change): Promise<void> {
+  const { diffLines } = await import('diff');
   const { action, resource, previous } = change;
   printChange(action, change);
   const before = formatResources(previous ? [previous] : []);

@@ -4,7 +4,7 @@
  */
 
 import { auditInfo } from '../../../client/admin/audit-actor.js';
-import type { Client } from '../../../client/index.js';
+import type { Client, Instance } from '../../../client/index.js';
 import {
   decodeInstance,
   instancePath,
@@ -17,6 +17,7 @@ import { LOCAL_ONLY } from '../../../common/model/regions.js';
 import { NO_SETTINGS, type ServiceSettings } from '../../../common/model/settings.js';
 import { Failure } from '../../errors.js';
 import { changeSettings, readSettings } from '../../service-settings.js';
+import { isIndependent, shareReads } from './batches.js';
 import type { DeregistrationGuard } from './deregistration-guard.js';
 import { findCreateConflict, findDeleteConflict, mergeLiveFields } from './ownership.js';
 import type { GetClient } from './permissions.js';
@@ -43,14 +44,40 @@ export interface WriteOptions {
   readonly declared: ResourcesByKey;
 }
 
-export async function writeChange(
+interface BatchOptions extends WriteOptions {
+  /** Returns a service's instances by ID. The changes of a batch share one read. */
+  readonly readInstances: (service: string) => Promise<ReadonlyMap<string, Instance>>;
+}
+
+/** Writes a batch of `splitIntoBatches` at once, and waits for the outcome of every change. */
+export async function writeBatch(
   getClient: GetClient,
-  { action, resource }: Change,
+  batch: readonly Change[],
   options: WriteOptions,
-): Promise<unknown> {
+): Promise<PromiseSettledResult<unknown>[]> {
+  const client = openNamespace(getClient, batch[0]!);
+  const readInstances = shareReads(async (service) => {
+    const { instances } = await (await client).instances(service, LOCAL_ONLY);
+    return new Map(instances.map((instance) => [instance.id, instance]));
+  });
+  const batchOptions = { ...options, readInstances };
+  return Promise.allSettled(
+    batch.map(async (change) => writeChange(await client, change, batchOptions)),
+  );
+}
+
+/** Returns the client of a change. A namespace that the change deletes is emptied first. */
+async function openNamespace(getClient: GetClient, { action, resource }: Change): Promise<Client> {
   if (action === 'delete' && resource.kind === 'Namespace')
     await deleteEmptyServices(await getClient(resource.name));
-  const client = await getClient(resource.namespace);
+  return getClient(resource.namespace);
+}
+
+async function writeChange(
+  client: Client,
+  { action, resource }: Change,
+  options: BatchOptions,
+): Promise<unknown> {
   const { admin } = client;
   const { name } = resource;
   const { reason, guard } = options;
@@ -59,7 +86,8 @@ export async function writeChange(
   const isDeletion = action === 'delete';
   const rule = toRule(resource);
   // Only the removal of an issuer revokes its identities.
-  if (guard !== undefined && rule !== undefined && (isDeletion || rule.kind !== 'issuer')) {
+  const mayRevoke = rule?.kind === 'issuer' ? isDeletion : !isIndependent({ action, resource });
+  if (guard !== undefined && rule !== undefined && mayRevoke) {
     const change = isDeletion ? { kind: rule.kind, name, removed: true } : { ...rule, name };
     for (const loss of await admin.access.preview(change)) guard.add(loss);
   }
@@ -142,9 +170,10 @@ async function createInstance(
 async function updateInstance(
   client: Client,
   resource: ResourceOf<'Instance'>,
-  { localRegion }: WriteOptions,
+  options: BatchOptions,
 ): Promise<void> {
-  const { instance, reported } = await readStaticInstance(client, resource);
+  const { localRegion } = options;
+  const { instance, reported } = await readStaticInstance(client, resource, options);
   // The update would discard a failing check.
   if ((instance.checks ?? instance.maintenance) !== undefined)
     throw new Failure(
@@ -162,20 +191,24 @@ async function updateInstance(
 async function deleteInstance(
   client: Client,
   resource: ResourceOf<'Instance'>,
-  { reason }: WriteOptions,
+  options: BatchOptions,
 ): Promise<unknown> {
-  const { instance } = await readStaticInstance(client, resource);
+  const { reason } = options;
+  const { instance } = await readStaticInstance(client, resource, options);
   checkNoConflict(resource, findDeleteConflict(resource, [instance]));
   const { service, id, incarnation } = instance;
   return client.deregister(service, id, { ...auditInfo({ reason }), incarnation });
 }
 
 /** Returns the instance as callers see it, and as it was `reported`, without drains and checks. */
-async function readStaticInstance(client: Client, resource: ResourceOf<'Instance'>) {
+async function readStaticInstance(
+  client: Client,
+  resource: ResourceOf<'Instance'>,
+  { readInstances }: BatchOptions,
+) {
   const { service, id } = toInstanceFields(resource);
   // The list is read first, so that a later change fails the condition of the write.
-  const { instances } = await client.instances(service, LOCAL_ONLY);
-  const instance = instances.find((it) => it.id === id);
+  const instance = (await readInstances(service)).get(id);
   const node = await client.get(instancePath(service, id));
   const reported = node && (await isStatic(client, node)) ? decodeInstance(node) : undefined;
   if (instance === undefined || reported === undefined)

@@ -1,18 +1,17 @@
 /** Saves a backup to a file or to standard output, and displays progress. */
 import { stat } from 'node:fs/promises';
-import { connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { Readable } from 'node:stream';
+import { CANCELLED, STATUS, toCallError } from '../../../client/core/call-status.js';
 import { createSecurityProvider } from '../../../client/core/channel-security.js';
 import { withOutcome } from '../../../client/core/errors.js';
-import { toStreamError } from '../../../client/core/grpc-channel.js';
+import { GrpcConnection } from '../../../client/core/grpc-connection.js';
 import { createSafeLogger } from '../../../client/core/log.js';
-import { addTokenHeader, createTokenSource, TokenGuard } from '../../../client/core/token.js';
+import { createTokenSource, TokenGuard, tokenHeaders } from '../../../client/core/token.js';
 import { findTls } from '../../../client/find-endpoints.js';
 import { LOAD_BALANCER_ATTEMPTS } from '../../../client/limits.js';
 import { type BackupHeader, decodeBackupHeader } from '../../../common/codec/checkpoint.js';
 import { describeSize } from '../../../common/format/units.js';
 import { isRollcallError, RollcallError } from '../../../common/model/errors.js';
-import { BACKUP_BLOCK_BYTES_MAX } from '../../../common/model/limits.js';
-import { closeClient, openClient } from '../../../common/rpc/dedicated-channel.js';
 import { services } from '../../../common/rpc/service-definitions.js';
 import { encodeBackupFile, STDIO_PATH, writeBackup } from '../../../server/backup/backup-file.js';
 import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
@@ -121,22 +120,12 @@ class ProgressLine {
 }
 
 /**
- * The connect timeout. Keepalive cannot detect a member that hangs or is down, because no
+ * The connect timeout. Pings cannot detect a member that hangs or is down, because no
  * connection is ever established.
  */
 const CONNECT_MS_MAX = 5_000;
-/**
- * The gRPC channel options. Keepalive detects a member that stops responding after it has
- * connected.
- */
-const CHANNEL_OPTIONS = {
-  // Size the HTTP/2 flow-control window to hold several backup blocks. With a smaller window, each
-  // block would wait for several window updates.
-  'grpc-node.flow_control_window': 2 * 1024 * 1024,
-  'grpc.keepalive_time_ms': 10_000,
-  'grpc.keepalive_timeout_ms': 5_000,
-  'grpc.max_receive_message_length': 2 * BACKUP_BLOCK_BYTES_MAX,
-};
+/** Pings detect a member that stops responding after it has connected. */
+const PING_INTERVAL_MS = 7_000;
 
 /**
  * Streams the blocks of a backup from the first member that provides one, with backpressure. Throws
@@ -178,39 +167,37 @@ function* listAttempts(endpoints: readonly string[]): Generator<string> {
 async function* streamBlocks(endpoint: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const tls = findTls();
   const token = new TokenGuard(createTokenSource(undefined), { isEncrypted: tls !== undefined });
-  const { credentials, options } = createSecurityProvider(
-    tls,
-    createSafeLogger(undefined),
-  )(endpoint);
-  const headers = addTokenHeader(new Metadata(), token.getTokenFor(endpoint));
-  const client = openClient(endpoint, credentials, { ...CHANNEL_OPTIONS, ...options });
-  const { path, requestSerialize, responseDeserialize } = services.Cluster.Backup;
-  const call = client.makeServerStreamRequest(
-    path,
-    requestSerialize,
-    responseDeserialize,
-    {},
-    headers,
-  );
-  const cancelCall = (): void => call.cancel();
-  signal.addEventListener('abort', cancelCall, { once: true });
-  let isConnectTimedOut = false;
+  const headers = tokenHeaders(token.getTokenFor(endpoint));
+  const connection = new GrpcConnection({
+    endpoint,
+    tls: createSecurityProvider(tls, createSafeLogger(undefined))(endpoint),
+    pingIntervalMs: PING_INTERVAL_MS,
+  });
+  const blocks = new Readable({ objectMode: true, highWaterMark: 2, read: () => call.resume() });
+  let failure: RollcallError | undefined;
+  const call = connection.call(services.Cluster.Backup, headers, {
+    onMessage: ({ block }) => blocks.push(block) || call.pause(),
+    onEnd: (status) => {
+      if (status.code !== STATUS.ok)
+        failure = withOutcome(toCallError(status, endpoint), 'not-applied');
+      blocks.push(null);
+    },
+  });
+  call.send({});
+  call.halfClose();
+  const cancel = (): void => call.end(CANCELLED);
+  signal.addEventListener('abort', cancel, { once: true });
   const connectTimer = setTimeout(() => {
-    isConnectTimedOut = client.getChannel().getConnectivityState(false) !== connectivityState.READY;
-    if (isConnectTimedOut) call.cancel();
+    if (!connection.isConnected)
+      call.end({ code: STATUS.unavailable, details: 'connection timed out' });
   }, CONNECT_MS_MAX);
-  // Without a listener, an error after the last read would be unhandled.
-  call.on('error', () => {});
   try {
-    for await (const { block } of call) yield block;
-  } catch (error) {
-    if (isConnectTimedOut)
-      throw new RollcallError('UNAVAILABLE', `${endpoint}: connection timed out`, { endpoint });
-    throw withOutcome(toStreamError(error as ServiceError, endpoint), 'not-applied');
+    yield* blocks;
+    if (failure !== undefined) throw failure;
   } finally {
     clearTimeout(connectTimer);
-    signal.removeEventListener('abort', cancelCall);
-    call.cancel();
-    closeClient(client);
+    signal.removeEventListener('abort', cancel);
+    cancel();
+    connection.close();
   }
 }

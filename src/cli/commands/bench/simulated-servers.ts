@@ -14,6 +14,7 @@ import {
 import { servicePath } from '../../../common/codec/instance.js';
 import { parseHostPort } from '../../../common/lib/net/address.js';
 import { RollcallError } from '../../../common/model/errors.js';
+import { SILENT_LOGGER } from '../../command-deps.js';
 import type { OperationName, Scenario } from './scenario.js';
 
 export interface FleetConfig {
@@ -164,7 +165,12 @@ export class Fleet {
   async #startServer(endpoints = this.#config.endpoints): Promise<Server> {
     const id = `s${this.#nextServerId}`;
     const service = `${this.#config.prefix}-${this.#nextServerId % this.#config.scenario.services}`;
-    const client = connect(endpoints, { label: LABEL, learnMembers: false });
+    const client = connect(endpoints, {
+      label: LABEL,
+      learnMembers: false,
+      inspectOnly: true,
+      logger: SILENT_LOGGER,
+    });
     this.#nextServerId++;
     try {
       const target = { port: 9, address: '127.0.0.1' };

@@ -5,6 +5,7 @@ import { type Client, type ClientOptions, connect } from '../../../client/index.
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { isOwnIdentity } from '../../../common/model/access.js';
 import { getDisplayState, type Instance } from '../../../common/model/instance.js';
+import { SILENT_LOGGER } from '../../command-deps.js';
 import {
   CatalogReplica,
   type MirrorSource,
@@ -39,6 +40,7 @@ function toSourceOptions(env: NodeJS.ProcessEnv): ClientOptions {
   });
   return {
     label: 'rollcall mirror',
+    logger: SILENT_LOGGER,
     token: () => token,
     tls: tls ?? false,
     insecure: token === '' || env.ROLLCALL_SOURCE_INSECURE === 'true',

@@ -116,7 +116,8 @@ async function readCatalog(consul: ConsulClient, signal: AbortSignal) {
   const entries: ConsulHealthEntry[] = [];
   const names = Object.keys(services.body).filter((name) => name !== CONSUL_OWN_SERVICE);
   await forEachInBatches(names, CONSUL_CONCURRENT_REQUESTS_MAX, async (name) => {
-    const path = `/v1/health/service/${encodeURIComponent(name)}`;
+    // Consul ignores `wait` without an index. For this one, Rollcall lists instances without traffic.
+    const path = `/v1/health/service/${encodeURIComponent(name)}?wait=120000ms`;
     const { body } = await consul.get<ConsulHealthEntry[]>(path, signal);
     for (const entry of body) entries.push(entry);
   });

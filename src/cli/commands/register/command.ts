@@ -186,6 +186,7 @@ async function createCheckReporter(
   return async (registration, signal) => {
     const monitor = new CheckMonitor({
       checks,
+      isStatic: registerArgs.options.static,
       getEndpoint: () => resolveListenAddress(registration.instance, registerArgs),
       log: (_, text) => logRegistration(registration, text),
     });
@@ -194,6 +195,7 @@ async function createCheckReporter(
     monitor.reportTo({
       reportCheck: (check, options) => registration.reportCheck(check, options),
       markStarted: (options) => registration.setState('UP', options),
+      onRecheck: (listener) => registration.onRecheck(listener),
     });
     await monitor.start();
   };

@@ -6,6 +6,7 @@
 
 import { lookup } from 'node:dns/promises';
 import { readFile, stat } from 'node:fs/promises';
+import { hostname } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { InternalClient } from '../../../client/api/internal.js';
 import type { Client } from '../../../client/index.js';
@@ -15,6 +16,7 @@ import { ignoreNotFound, writeFileAtomic } from '../../../common/lib/fs/atomic-w
 import { systemTime } from '../../../common/lib/time/system-clock.js';
 import { withTimeout } from '../../../common/lib/time/timeout.js';
 import { POLLER_IDLE_TIMEOUT_MS } from '../../../common/model/limits.js';
+import { ROOT } from '../../../common/model/path.js';
 import { describeCause, Failure } from '../../errors.js';
 import { warnIfUnknownService } from '../../hints/not-found.js';
 import { note, printable, writeBytes } from '../../output.js';
@@ -73,9 +75,11 @@ export async function runRenderLoop(
   const refreshes = tick(serviceData, () => resolver.hasNames && failures === 0, signal);
   const updates = coalesceLatest([...sources, refreshes], plan.debounceMs, isComplete);
   const renderer = new Renderer(client, plan, resolver);
+  const reader = `rollcall render on ${hostname()}`;
   const reportDelay = (): void => {
+    const lag = { root: ROOT, scope: 'default', ttlMs: POLLER_IDLE_TIMEOUT_MS, reader } as const;
     for (const service of services)
-      (client as InternalClient).reportPoll(service, renderer.delayMs);
+      (client as InternalClient).reportLag({ ...lag, service, lagMs: renderer.delayMs });
   };
   const reportTimer = setInterval(reportDelay, POLLER_IDLE_TIMEOUT_MS / 4).unref();
   signal.addEventListener('abort', () => clearInterval(reportTimer));
@@ -167,11 +171,11 @@ class Renderer {
 
   /**
    * The time that a change may take to reach the proxy: it waits for a run in progress, the debounce
-   * and its own run. It is reported as a poll interval, so that draining servers wait for it.
+   * and its own run. Draining servers wait for it.
    */
   get delayMs(): number {
     const delayMs = DEBOUNCE_ROUNDS_MAX * this.#plan.debounceMs + 2 * this.#commandMs + RELOAD_MS;
-    return Math.min(delayMs, POLLER_IDLE_TIMEOUT_MS);
+    return Math.min(Math.ceil(delayMs), POLLER_IDLE_TIMEOUT_MS);
   }
 
   /**

@@ -255,8 +255,7 @@ async function runStart(
   const healthyCount = route(healthy).endpoints.length;
   for (const text of listStartWarnings(service, rollout, healthyCount, calls.services[0]))
     note(text);
-  const split = { ...rollout.split, weight: rollout.steps[0]! };
-  await warnOfUnweightedCallers(client, service, { instances, split });
+  await warnOfUnweightedCallers(client, service);
   if (!flags.detach) return displayProgress(client, service, rollout, verify);
   await printRollout(client, service, rollout);
   note(describeDetached(service, rollout));

@@ -62,7 +62,9 @@ export async function* watchService(
     note(`rollcall: ${service}: ${OUTDATED_TEXT}`);
   }, NOTE_DELAY_MS);
   discovery.subscribe((instanceSet) => {
-    error ??= instanceSet.error;
+    // An expired token may be replaced in its file at any moment.
+    if (latest === undefined || instanceSet.error?.code !== 'UNAUTHENTICATED')
+      error ??= instanceSet.error;
     notifier.notify();
     if (latest !== undefined && instanceSet.state === 'STALE') noteTimer.refresh();
     else if (isOutdated && instanceSet.state !== 'CLOSED') {

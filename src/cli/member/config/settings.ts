@@ -65,6 +65,8 @@ export interface MemberOptions {
    * operator allowed with `--insecure`.
    */
   readonly exposed: readonly string[];
+  /** Whether other machines can reach the member, and `--insecure` does not allow all of them. */
+  readonly isInitiallyEnforced: boolean;
   readonly initialAdminTokenFile: string | undefined;
   /** Whether metrics can be read without authentication, regardless of the access rules. */
   readonly isMetricsOpen: boolean;
@@ -406,9 +408,8 @@ function validateExposure(
 
 /**
  * Returns the listeners that other machines can reach without protection. The peer listener is
- * protected by certificates or a join secret. Client listeners need TLS: clients do not
- * authenticate until access rules are enforced, and after that an eavesdropper could read their
- * credentials from plaintext connections.
+ * protected by certificates or a join secret. Client listeners need TLS, because an eavesdropper
+ * could read credentials from plaintext connections.
  */
 function findUnprotectedListeners(
   settings: Settings,
@@ -477,6 +478,7 @@ function toMemberOptions(
     ),
     trust: toPeerAuthConfig(settings),
     exposed: findUnprotectedListeners(settings, listeners).map(({ name }) => name),
+    isInitiallyEnforced: !isLoopback(listen) && !settings.insecure,
     initialAdminTokenFile: settings['initial-admin-token-file'],
     isMetricsOpen: settings['open-metrics'],
     allowedHosts: settings['allowed-hosts'],

@@ -6,7 +6,7 @@
 import type { ChannelCredentials, Client, ClientReadableStream, ServiceError } from '@grpc/grpc-js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import { GRPC_HEALTH_WATCHES_MAX } from '../../../common/model/client-limits.js';
-import { getOnDemandDialOptions } from '../../../common/rpc/dial-policy.js';
+import { getOnDemandDialOptions, toGrpcTarget } from '../../../common/rpc/dial-policy.js';
 import { healthService } from '../../../common/rpc/health-service.js';
 import type { Instance } from '../../index.js';
 import {
@@ -92,7 +92,7 @@ class AddressWatch implements Disposable {
   constructor(grpc: GrpcJs, options: AddressWatchOptions) {
     this.#options = options;
     this.#unimplementedCode = grpc.status.UNIMPLEMENTED;
-    this.#client = new grpc.Client(options.address, options.credentials, {
+    this.#client = new grpc.Client(toGrpcTarget(options.address), options.credentials, {
       ...CHANNEL_OPTIONS,
       ...getOnDemandDialOptions(grpc),
     });

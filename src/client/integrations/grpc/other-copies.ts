@@ -18,7 +18,7 @@ const toInstalledMark = (scheme: string): symbol => Symbol.for(`rollcall.grpc.re
 
 /**
  * Registers the resolver in `grpc`. In every other loaded copy that has none, creating a channel
- * for the scheme then throws an error that names the remedy.
+ * for the scheme then throws an error that has a hint.
  */
 export function registerResolver(grpc: GrpcJs, scheme: string, resolver: ResolverClass): void {
   grpc.experimental.registerResolver(scheme, resolver);

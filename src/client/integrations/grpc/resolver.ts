@@ -190,7 +190,7 @@ function toResolverResult(
   baseConfig: BaseServiceConfig,
   callOptions: CallPolicyOptions,
 ): ResolverResult {
-  if ('unavailable' in resolution) return unavailableResult(baseConfig, resolution);
+  if ('unavailable' in resolution) return unavailableResult(baseConfig, { ...resolution, view });
   const { instances, routed, note } = resolution;
   const config = buildServiceConfig(baseConfig, policy, { ...callOptions, view: view! });
   const usesRollcallPolicy = config.loadBalancingConfig.some((entry) => ROLLCALL_POLICY in entry);
@@ -203,12 +203,12 @@ function toResolverResult(
   if (activeEndpoints.length > 0)
     return { endpoints: activeEndpoints.map(toEndpoint), config, note };
   const unavailable = `no instance of ${view!.service} that receives traffic reports SERVING`;
-  return unavailableResult(baseConfig, { unavailable });
+  return unavailableResult(baseConfig, { unavailable, view });
 }
 
 function unavailableResult(
   baseConfig: BaseServiceConfig,
-  resolution: { readonly unavailable: string },
+  resolution: { readonly unavailable: string } & Pick<ServiceUpdate, 'view'>,
 ): ResolverResult {
   const config = withLoadBalancingConfig(baseConfig, [{ [ROLLCALL_POLICY]: resolution }]);
   return { endpoints: [], config, note: resolution.unavailable };

@@ -26,6 +26,8 @@ interface AttemptOptions {
   /** Returns whether a failure counts against the instance. */
   readonly isFault: (failure: AttemptFailure) => boolean;
   readonly onFailed: (failure: AttemptFailure) => void;
+  /** Returns whether the caller has received the response, but has not asked for its body. */
+  readonly isUnread?: () => boolean;
 }
 
 export class Attempt implements Handler {
@@ -45,17 +47,18 @@ export class Attempt implements Handler {
     this.#options = options;
   }
 
-  /** Reports an attempt that the caller aborted. An explicit timeout always counts as a failure. */
+  /** Reports an attempt that the caller aborted, or whose timeout expired. */
   abandon(reason: Error): void {
-    if (isTimeout(reason)) return this.#report('error');
-    const isBlockedByCaller = this.#isUploading || this.#options.control.paused;
-    const result = this.#wait.classifyAbort(this.#pickHandle, isBlockedByCaller);
-    this.#report(result, result === this.#result ? this.#latencyMs : undefined);
+    const { control, isUnread } = this.#options;
+    const result = isTimeout(reason)
+      ? this.#wait.classifyTimeout(isUnread?.())
+      : this.#wait.classifyAbort(this.#pickHandle, this.#isUploading || control.paused);
+    this.#reportIncomplete(result);
   }
 
   onRequestStart(controller: Controller): void {
     this.#isSent = true;
-    this.#options.control.onResume = this.#wait.restart;
+    this.#options.control.wait = this.#wait;
     this.#options.control.setCurrentAttempt(controller);
   }
 
@@ -92,6 +95,7 @@ export class Attempt implements Handler {
       typeof location === 'string' ? { ...headers, location: rewriteLocation(location) } : headers;
     if (status >= 200) {
       this.#hasResponse = true;
+      this.#pickHandle.markResponded();
       this.#latencyMs = performance.now() - this.#sentAtMs;
       this.#result = classifyHttpStatus(status, isFailure);
       this.#wait.onHeaders(this.#result, headers);
@@ -116,9 +120,14 @@ export class Attempt implements Handler {
     const { control, handler, isFault, onFailed } = this.#options;
     appendResourceLimitHint(error);
     if (control.reason !== null) this.abandon(control.reason);
-    else this.#report(isFault(failure) ? 'error' : 'cancelled');
+    else this.#reportIncomplete(isFault(failure) ? this.#wait.classifyBreak() : 'cancelled');
     if (!this.#hasResponse && !control.aborted) onFailed(failure);
     else if (control.end()) handler.onResponseError?.(control, error);
+  }
+
+  /** If the status stands, so does the latency of the headers. */
+  #reportIncomplete(result: CallResult): void {
+    this.#report(result, result === this.#result ? this.#latencyMs : undefined);
   }
 
   /**
@@ -141,8 +150,8 @@ export class RequestControl implements Controller {
   #current: Controller | undefined;
   /** Set if the response has a `Location` header that must be rewritten for the caller. */
   rewriteLocation: ((location: string) => string) | undefined;
-  /** Called when the caller reads on after a pause. */
-  onResume: (() => void) | undefined;
+  /** The wait of the current attempt, which is notified when the caller pauses or reads on. */
+  wait: ResponseWait | undefined;
   #reason: Error | null = null;
   #isFinished = false;
 
@@ -180,11 +189,12 @@ export class RequestControl implements Controller {
   }
 
   pause(): void {
+    this.wait?.pause();
     this.#current?.pause();
   }
 
   resume(): void {
-    if (this.paused) this.onResume?.();
+    if (this.paused) this.wait?.resume();
     this.#current?.resume();
   }
 

@@ -8,8 +8,9 @@ import { type buildConnector, Client, errors, Pool } from 'undici';
 import { startConnectTimer } from '../../../common/lib/time/connect-timer.js';
 import { afterNextPoll, systemTime } from '../../../common/lib/time/system-clock.js';
 import { CONNECT_TIMEOUT_MS } from '../../../common/model/client-limits.js';
-import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../index.js';
-import { getDeadPeerDetector } from '../shared/dead-peer-detector.js';
+import type { AcquireOptions, Discovery, Instance, InstanceSet, PickHandle } from '../../index.js';
+import { type DeadPeerDetector, getDeadPeerDetector } from '../shared/dead-peer-detector.js';
+import { subscribeWeakly } from '../shared/weak-subscription.js';
 import { createActivePoolKeys, getHttpAddress, getOrigin, getPoolKey } from './address.js';
 
 interface PoolEntry {
@@ -104,22 +105,26 @@ function createPool(instance: Instance, options: Pool.Options, onSocket?: Socket
   return pool;
 }
 
+function retainListedPools(pools: Pools, { state, instances }: InstanceSet): void {
+  pools.retainOnly(state === 'CLOSED' ? [] : instances);
+}
+
 /**
  * The state that a dispatcher keeps for one service: its `Discovery`, and a connection pool for
  * each instance that was called.
  */
 export class ServicePools extends Pools {
   readonly discovery: Discovery;
+  readonly #detector: DeadPeerDetector;
   readonly #subscription: Disposable;
   #isDestroyed = false;
 
   constructor(discovery: Discovery, options: Pool.Options, onOpen: PoolWatcher) {
-    const detector = getDeadPeerDetector(discovery);
-    super(options, onOpen, (instance, socket) => detector.track(instance, socket, socket));
+    // Each socket retains this listener, and so keeps the weak subscription alive.
+    super(options, onOpen, (instance, socket) => this.#detector.track(instance, socket, socket));
+    this.#detector = getDeadPeerDetector(discovery);
     this.discovery = discovery;
-    this.#subscription = discovery.subscribe(({ state, instances }) => {
-      this.retainOnly(state === 'CLOSED' ? [] : instances);
-    });
+    this.#subscription = subscribeWeakly(discovery, this, retainListedPools);
   }
 
   get isLoaded(): boolean {
@@ -130,11 +135,15 @@ export class ServicePools extends Pools {
    * Picks an instance. Throws if the `Discovery` is closed, because connection pools opened after
    * that would never be closed.
    */
-  acquire(options: AcquireOptions): PickHandle {
+  acquireOrWait(options: AcquireOptions, tried: readonly Instance[]): PickHandle | Promise<void> {
     const { service, state } = this.discovery;
     if (this.#isDestroyed) throw new errors.ClientDestroyedError();
     if (state === 'CLOSED') throw new errors.ClientClosedError(`the view of ${service} was closed`);
-    return this.discovery.acquire(options);
+    return this.discovery.acquireOrWait(options, tried);
+  }
+
+  get denialHint(): string | undefined {
+    return this.discovery.denialHint;
   }
 
   override async close(): Promise<void> {

@@ -220,8 +220,9 @@ class Exchange {
   send(): boolean {
     if (this.control.aborted) return true;
     const pickHandle = this.#retries.pick(false);
-    if (!(pickHandle instanceof Error)) return this.#sendTo(pickHandle);
-    this.fail(pickHandle);
+    if (pickHandle instanceof Promise) void pickHandle.then(() => this.send());
+    else if (pickHandle instanceof Error) this.fail(pickHandle);
+    else return this.#sendTo(pickHandle);
     return true;
   }
 
@@ -275,7 +276,9 @@ class Exchange {
   #retry({ isSent, error }: AttemptFailure): void {
     if (this.control.aborted) return;
     const pickHandle = this.#retries.pick(isSent);
-    if (pickHandle instanceof Error) this.fail(error);
+    if (pickHandle instanceof Promise)
+      void pickHandle.then(() => this.#retry({ isSent: false, error }));
+    else if (pickHandle instanceof Error) this.fail(error);
     else this.#sendTo(pickHandle);
   }
 

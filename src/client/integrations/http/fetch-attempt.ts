@@ -73,6 +73,8 @@ export class FetchAttempt {
   readonly #request: FetchRequest;
   #timer: NodeJS.Timeout | undefined;
   #isDispatched = false;
+  /** The Response is not retained, because its garbage collection ends an unread request. */
+  #responseBody: ReadableStream | null = null;
   /** Set if the attempt failed without a response, and the caller did not abort it. */
   failure: AttemptFailure | undefined;
 
@@ -95,8 +97,8 @@ export class FetchAttempt {
         if (!this.#isDispatched) this.#reportError(error);
         throw error;
       });
-      if (!this.#isDispatched)
-        this.#pickHandle.report(classifyHttpStatus(response.status, this.#options.isFailure));
+      if (this.#isDispatched) this.#responseBody = response.body;
+      else this.#pickHandle.report(classifyHttpStatus(response.status, this.#options.isFailure));
       return response;
     } finally {
       clearTimeout(this.#timer);
@@ -167,6 +169,7 @@ export class FetchAttempt {
       isFailure,
       rewriteLocation: (location) => location,
       isFault: (failure) => isInstanceAtFault(request.body, failure),
+      isUnread: () => this.#responseBody?.locked === false,
       onFailed: (failure) => {
         this.failure = failure;
         if (control.end()) handler.onResponseError?.(control, failure.error);

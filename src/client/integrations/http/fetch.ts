@@ -2,11 +2,13 @@
  * A load-balancing `fetch` for Node.js, Bun and Deno. It follows redirects itself, by the Fetch
  * standard's "HTTP-redirect fetch", so that one within the service may go to any instance.
  */
+import { addAbortListener } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
 import { check, validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
-import type { Client, Discovery } from '../../index.js';
+import type { Client, Discovery, PickHandle } from '../../index.js';
 import {
   CREDENTIAL_HEADERS,
   getHttpAddress,
@@ -39,11 +41,18 @@ const REQUEST_OPTIONS = [
   'referrer',
 ] as const;
 
+function createRouter(source: Client | Discovery, pool?: DispatcherOptions['pool']): ServiceRouter {
+  return new ServiceRouter(source, pool, () => undefined);
+}
+
+/** Functions with `pool` options share nothing, because those may have a client certificate. */
+const getSharedRouter = memoizeWeak((source: Client | Discovery) => createRouter(source));
+
 /**
  * Creates a `fetch` function that load-balances over a service's instances. Given a `Discovery`, it
  * takes paths and the hosts `SERVICE` and `SERVICE.rollcall`, and rejects any other host with
  * INVALID_ARGUMENT. Given a client, it takes URLs such as `http://orders.rollcall/`. Its sockets
- * close with the `Discovery` or client.
+ * close with the `Discovery` or client, whose functions share them unless they have `pool` options.
  *
  * @throws {RollcallError} INVALID_ARGUMENT for an unknown option, or for `pool` on Bun and Deno.
  * @example
@@ -60,7 +69,7 @@ export function createFetch(
   const poolHint =
     'omitted on Bun and Deno: pass their own TLS options (`tls`, `client`) with each request';
   check('pool', HAS_DISPATCHERS || options.pool === undefined, poolHint);
-  const router = new ServiceRouter(source, options.pool, () => undefined);
+  const router = options.pool ? createRouter(source, options.pool) : getSharedRouter(source);
   const origin = isClient(source) ? undefined : `http://${source.service}.rollcall`;
   return async (input, init) => {
     // Frameworks replace the global Request class, so `instanceof` cannot recognize one.
@@ -186,6 +195,7 @@ async function sendToService(
   });
   const retries = new RetryState(service, options, pickOptions);
   let pickHandle = retries.pick(false);
+  if (pickHandle instanceof Promise) pickHandle = await pickAfter(pickHandle, retries, signal);
   if (pickHandle instanceof Error) throw networkError(pickHandle);
   for (;;) {
     const address = getHttpAddress(pickHandle.instance);
@@ -202,10 +212,26 @@ async function sendToService(
       signal?.throwIfAborted();
       if (pauseMs === undefined || !canResend(request)) throw error;
       pickHandle = retries.pick(failure!.isSent);
+      if (pickHandle instanceof Promise) pickHandle = await pickAfter(pickHandle, retries, signal);
       // The attempt's error is more informative than "no instance left to pick".
       if (pickHandle instanceof Error) throw error;
     }
   }
+}
+
+/** Picks again after the wait for an overdue list. Throws the signal's reason if it aborts first. */
+async function pickAfter(
+  wait: Promise<void>,
+  retries: RetryState,
+  signal: AbortSignal | undefined,
+): Promise<PickHandle | Error> {
+  await new Promise<void>((resolve) => {
+    const listener = signal && addAbortListener(signal, () => resolve());
+    void wait.then(resolve).then(() => listener?.[Symbol.dispose]());
+  });
+  signal?.throwIfAborted();
+  const pick = retries.pick(false);
+  return pick instanceof Promise ? pickAfter(pick, retries, signal) : pick;
 }
 
 /** A header has one character per byte, which the URL parser would encode as UTF-8 again. */

@@ -1,11 +1,12 @@
 /** Decides for all HTTP integrations whether, and where, a request is sent again. */
 import { Readable } from 'node:stream';
 import {
+  appendHintToCause,
   findResourceLimitHint,
   wasConnectionBroken,
   wasLastAttempt,
 } from '../../../common/model/error-classification.js';
-import type { Discovery, PickHandle, PickOptions } from '../../index.js';
+import type { Discovery, Instance, PickHandle, PickOptions } from '../../index.js';
 import type { DispatcherOptions } from './options.js';
 
 const DEFAULT_MAX_ATTEMPTS = 3;
@@ -49,15 +50,15 @@ export function isInstanceAtFault(body: unknown, { error }: AttemptFailure): boo
 
 /** The attempts of one request. */
 export class RetryState {
-  readonly #service: Pick<Discovery, 'acquire'>;
+  readonly #service: Pick<Discovery, 'acquireOrWait' | 'denialHint'>;
   readonly #options: DispatcherOptions;
   readonly #pickOptions: PickOptions;
-  readonly #triedIds: string[] = [];
+  readonly #tried: Instance[] = [];
   /** The number of attempts that failed before anything was sent. */
   #connectFailures = 0;
 
   constructor(
-    service: Pick<Discovery, 'acquire'>,
+    service: Pick<Discovery, 'acquireOrWait' | 'denialHint'>,
     options: DispatcherOptions,
     pickOptions: PickOptions = {},
   ) {
@@ -66,15 +67,17 @@ export class RetryState {
     this.#pickOptions = pickOptions;
   }
 
-  /** Picks an instance that has not been tried. A `repeated` request uses the retry budget. */
-  pick(repeated: boolean): PickHandle | Error {
-    const exclude = [...(this.#pickOptions.exclude ?? []), ...this.#triedIds];
-    const attempt = this.#triedIds.length + 1;
+  /**
+   * Picks an instance that has not been tried. A `repeated` request uses the retry budget. A promise
+   * is a brief wait for an overdue list, after which the caller picks again, without `repeated`.
+   */
+  pick(repeated: boolean): PickHandle | Error | Promise<void> {
+    const attempt = this.#tried.length + 1;
     try {
-      const options = Object.assign({}, this.#pickOptions, { exclude, attempt, repeated });
-      const pickHandle = this.#service.acquire(options);
-      this.#triedIds.push(pickHandle.instance.id);
-      return pickHandle;
+      const options = Object.assign({}, this.#pickOptions, { attempt, repeated });
+      const pick = this.#service.acquireOrWait(options, this.#tried);
+      if (!(pick instanceof Promise)) this.#tried.push(pick.instance);
+      return pick;
     } catch (error) {
       return error as Error;
     }
@@ -86,7 +89,8 @@ export class RetryState {
    */
   recordFailure(failure: AttemptFailure, isRepeatable: boolean): number | undefined {
     const { maxAttempts = DEFAULT_MAX_ATTEMPTS, attemptTimeoutMs } = this.#options;
-    const made = this.#triedIds.length;
+    const made = this.#tried.length;
+    appendHintToCause(failure.error, this.#service.denialHint);
     const isResourceLimit = findResourceLimitHint(failure.error) !== undefined;
     if (!failure.isSent && !isResourceLimit) this.#connectFailures++;
     if (wasLastAttempt(maxAttempts, { made, refused: this.#connectFailures })) return undefined;

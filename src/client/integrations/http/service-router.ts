@@ -6,6 +6,9 @@ import type { Client, Discovery } from '../../index.js';
 import { parseOriginHost, parseServiceOrigin, validateViewHost } from './address.js';
 import { type PoolWatcher, ServicePools } from './connection-pools.js';
 
+/** Closes the views of the routers that were never closed, once their last socket has closed. */
+const viewFinalizers = new FinalizationRegistry<Discovery>((view) => view.close().catch(() => {}));
+
 export function isClient(source: Client | Discovery): source is Client {
   return 'discover' in source;
 }
@@ -55,6 +58,7 @@ export class ServiceRouter {
       this.#poolOptions ?? {},
       this.#onOpen,
     );
+    if (isClient(source)) viewFinalizers.register(servicePools, servicePools.discovery);
     const evictedPools = this.#services.set(name, servicePools);
     // Close the evicted service's pools after its in-flight requests finish. This fails only if the
     // client is closing, which closes the service's `Discovery` anyway.

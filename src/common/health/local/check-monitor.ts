@@ -55,10 +55,14 @@ export interface CheckSink {
   ): Promise<WriteResult>;
   /** Changes the instance's own state to UP, if it is still STARTING. */
   markStarted(options: WriteOptions): Promise<WriteResult>;
+  /** Calls the listener whenever the cluster waits for a new run of the checks. */
+  onRecheck(listener: (revision: number) => void): void;
 }
 
 export interface CheckMonitorOptions {
   readonly checks: readonly PeriodicCheck[];
+  /** A static instance outlives its monitor, so the end of its drain must not wait for one. */
+  readonly isStatic?: boolean | undefined;
   /** Returns the address on which the server listens, for URLs without a host. */
   readonly getEndpoint: () => InstanceEndpoint;
   /** Logs a message whose subject is the instance, such as "DOWN: check db: 503, rev 7". */
@@ -93,6 +97,9 @@ export class CheckMonitor {
   readonly #options: CheckMonitorOptions;
   readonly #checks: readonly MonitoredCheck[];
   readonly #stopController = new AbortController();
+  /** Ends the current runs and their schedules. */
+  #loopController = new AbortController();
+  #recheckRevision = 0;
   #sink: CheckSink | undefined;
   #firstRuns: Promise<unknown> | undefined;
   #isMarkedStarted = false;
@@ -109,8 +116,6 @@ export class CheckMonitor {
       const progress = { tracker, failuresBeforeCritical, repeatCount: 0, couldRun: true };
       return { ...progress, ...createCheck(check, options), options: check };
     });
-    // Each check listens to the signal while it runs and while it waits.
-    setMaxListeners(0, this.#stopController.signal);
   }
 
   get state(): CheckedState {
@@ -126,18 +131,20 @@ export class CheckMonitor {
 
   /** Starts the checks once. Resolves when each has run, or when the monitor is stopped. */
   async start(): Promise<void> {
-    this.#firstRuns ??= Promise.all(this.#checks.map((check) => this.#startLoop(check)));
+    this.#firstRuns ??= this.#startLoops();
     await this.#firstRuns;
   }
 
   /** Starts reporting to a registration. */
   reportTo(sink: CheckSink): void {
+    if (sink !== this.#sink) sink.onRecheck((revision) => this.#recheck(revision));
     this.#sink = sink;
     void this.#sync();
   }
 
   stop(): void {
     this.#stopController.abort();
+    this.#loopController.abort();
   }
 
   /** Stops the monitor as soon as the signal aborts. */
@@ -146,12 +153,29 @@ export class CheckMonitor {
     else signal.addEventListener('abort', () => this.stop(), { once: true });
   }
 
-  #startLoop(check: MonitoredCheck): Promise<void> {
+  /** Runs every check now. A run in progress is abandoned, because it has begun too early. */
+  #recheck(revision: number): void {
+    if (this.#stopController.signal.aborted) return;
+    this.#recheckRevision = revision;
+    if (this.#firstRuns === undefined) return;
+    this.#loopController.abort();
+    this.#loopController = new AbortController();
+    void this.#startLoops();
+  }
+
+  #startLoops(): Promise<unknown> {
+    const { signal } = this.#loopController;
+    // Each check listens to the signal while it runs and while it waits.
+    setMaxListeners(0, signal);
+    return Promise.all(this.#checks.map((check) => this.#startLoop(check, signal)));
+  }
+
+  #startLoop(check: MonitoredCheck, signal: AbortSignal): Promise<void> {
     const { timers = CHECK_TIMERS } = this.#options;
     const schedule = { time: timers, getIntervalMs: () => this.#getIntervalMs(check) };
     return new Promise((resolve) => {
-      const run = () => this.#run(check).then(resolve);
-      void runPeriodically(run, schedule, this.#stopController.signal).then(resolve);
+      const run = () => this.#run(check, signal).then(resolve);
+      void runPeriodically(run, schedule, signal).then(resolve);
     });
   }
 
@@ -163,20 +187,20 @@ export class CheckMonitor {
     return Math.min((intervalMs * percent) / 100, maxMs);
   }
 
-  async #run(check: MonitoredCheck): Promise<void> {
-    const { signal } = this.#stopController;
+  async #run(check: MonitoredCheck, signal: AbortSignal): Promise<void> {
     const { id, timeoutMs = TIMEOUT_MS_DEFAULT } = check.options;
-    const { timers } = this.#options;
+    const { timers, isStatic } = this.#options;
     const result = await runCheck(check.run, timeoutMs, signal, timers).catch(
       ({ message }: Error) => {
         if (check.couldRun && !signal.aborted)
           this.#options.log('warn', `cannot run check ${id}: ${message}`);
       },
     );
+    if (signal.aborted) return;
     check.couldRun = result !== undefined;
-    if (result === undefined || signal.aborted) return;
+    if (result === undefined) return;
     const previousState = this.state;
-    check.tracker.record(result);
+    check.tracker.record(isStatic ? result : { ...result, recheckRevision: this.#recheckRevision });
     if (this.state !== previousState) this.#options.onStateChange?.(this.state);
     this.#logNewFailure(check, result);
     void this.#sync();

@@ -27,11 +27,19 @@ export class HealthStateTracker {
     return this.#result;
   }
 
-  /** Records one result and returns the resulting state. */
+  /**
+   * Records one result and returns the resulting state. The first result of a recheck confirms or
+   * ends a good status regardless of the thresholds.
+   */
   record(result: CheckResult): CheckedState {
+    const previous = this.#result;
+    const isUnconfirmed =
+      previous !== undefined &&
+      previous.status !== 'critical' &&
+      previous.recheckRevision !== result.recheckRevision;
     const hasPassed = result.status !== 'critical';
     this.#hasEverPassed ||= hasPassed;
-    if (!this.#streak.record(result)) return this.#state;
+    if (!this.#streak.record(result) && !isUnconfirmed) return this.#state;
     this.#result = result;
     if (this.#hasEverPassed) this.#state = hasPassed ? 'UP' : 'DOWN';
     return this.#state;

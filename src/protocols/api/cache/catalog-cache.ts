@@ -8,6 +8,7 @@
 import { quotaKey } from '../../../common/admission/fair-share.js';
 import type {
   CatalogReader,
+  CatalogReadOptions,
   CatalogState,
   CatalogWaitOptions,
   InRegion,
@@ -20,13 +21,13 @@ import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { formatEpochToken } from '../../../common/model/cluster-epoch.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import type { Instance } from '../../../common/model/instance.js';
-import { POLLER_IDLE_TIMEOUT_MS } from '../../../common/model/limits.js';
 import {
   qualifyPath,
   resolveNamespaceRoot,
   toNamespaceName,
 } from '../../../common/model/namespace.js';
-import { getUnconfirmedMs, LOCAL_REGION, listPollNames } from '../../../common/model/regions.js';
+import type { Freshness } from '../../../common/model/reader-lag.js';
+import { getUnconfirmedMs, LOCAL_REGION } from '../../../common/model/regions.js';
 import { validateServiceName } from '../catalog-operations.js';
 import type { CallContext } from '../fault-isolation.js';
 import { CATALOG_CACHE_CHANGES_MAX } from '../limits.js';
@@ -62,11 +63,6 @@ const SWEEP_MS = 5_000;
  * access fail. They receive nothing in the meantime, because every read is authorized.
  */
 const ACCESS_CHECK_MS = 100;
-/**
- * Pseudo service name that stands for all services. It is used to record clients that poll the
- * whole catalog rather than one service.
- */
-const ALL_SERVICES = '';
 
 export interface ServiceNamesSubscription {
   /** True once the view has failed, as when its namespace was deleted. */
@@ -110,11 +106,10 @@ export class CatalogCache implements CatalogReader<Principal> {
     this.#context = context;
   }
 
-  read(service: string, reader: Reader): Promise<ServiceState> {
-    return this.#readService(service, reader, (materializer) => {
-      this.#recordPoll(materializer, service, reader);
-      return materializer.ready();
-    });
+  async read(service: string, reader: Reader, freshness: Freshness): Promise<ServiceState> {
+    const state = await this.#readService(service, reader, waitUntilReady);
+    this.#recordRead(service, reader, freshness);
+    return state;
   }
 
   waitForChange(service: string, reader: Reader, wait: CatalogWaitOptions): Promise<ServiceState> {
@@ -125,11 +120,15 @@ export class CatalogCache implements CatalogReader<Principal> {
     });
   }
 
-  readAll(reader: Reader): Promise<CatalogState> {
-    return this.#readCatalog(reader, (materializer) => {
-      this.#recordPoll(materializer, ALL_SERVICES, reader);
-      return materializer.ready();
-    }).then((catalog) => this.#filterForReader(reader, catalog));
+  async readAll(
+    reader: Reader,
+    freshness: Freshness,
+    { allowsEmpty }: CatalogReadOptions = {},
+  ): Promise<CatalogState> {
+    const catalog = await this.#readCatalog(reader, waitUntilReady);
+    const state = this.#filterForReader(reader, catalog, allowsEmpty);
+    this.#recordRead(undefined, reader, freshness);
+    return state;
   }
 
   waitForAnyChange(reader: Reader, wait: CatalogWaitOptions): Promise<CatalogState> {
@@ -138,10 +137,6 @@ export class CatalogCache implements CatalogReader<Principal> {
       authorize();
       await materializer.waitForChange(wait, authorize);
     }).then((catalog) => this.#filterForReader(reader, catalog, wait.allowsEmpty));
-  }
-
-  recordDelay(reader: Reader, delayMs: number): void {
-    this.#recordDelay(ALL_SERVICES, reader, delayMs);
   }
 
   /**
@@ -338,20 +333,10 @@ export class CatalogCache implements CatalogReader<Principal> {
     return staleMs === undefined ? state : { ...state, staleMs };
   }
 
-  #recordPoll(materializer: Materializer, service: string, reader: Reader): void {
-    // Record the poll interval, because a polling client sees a change only at its next poll. The
-    // member's own reads do not count, since it calls no services.
-    const sinceMs = materializer.recordPoll(reader.identities.join(' '));
-    const isCaller = reader.identities[0] !== LOCAL_MEMBER_IDENTITY;
-    if (isCaller && sinceMs <= POLLER_IDLE_TIMEOUT_MS) this.#recordDelay(service, reader, sinceMs);
-  }
-
-  #recordDelay(service: string, reader: Reader, delayMs: number): void {
-    const { readers, regions } = this.#context.service;
-    const root = resolveNamespaceRoot(reader);
-    const region = reader.region && regions.resolve(root, reader.region);
-    if (region instanceof RollcallError) return;
-    for (const name of listPollNames(service, region)) readers.recordPoll(root, name, delayMs);
+  #recordRead(service: string | undefined, reader: Reader, freshness: Freshness): void {
+    const [root, region] = [resolveNamespaceRoot(reader), this.#getViewRegion(reader, service)];
+    const { identities } = reader;
+    this.#context.service.drainWaits.record({ root, service, region, identities, freshness });
   }
 
   #createAuthorizer(service: string, reader: Reader): ServiceAuthorizer {

@@ -28,7 +28,6 @@ import type { Attachment, Delivery, ReadRequest } from '../../../server/member/m
 import { attachIsolated, type CallContext, type CallSink } from '../fault-isolation.js';
 import { CATALOG_CACHE_CHANGES_MAX, VIEW_OVERHEAD_BYTES } from '../limits.js';
 import { getRejection } from '../operation.js';
-import { PollTimes } from './poll-times.js';
 
 /** All instances at one revision, decoded from their nodes. */
 export interface DecodedSnapshot {
@@ -107,7 +106,6 @@ export class Materializer<State = unknown> implements CallSink {
   /** Deliveries that are deferred while a snapshot is being decoded. */
   #deferredDeliveries: Delivery[] | undefined;
   #lastUsedAtMs = Number.NEGATIVE_INFINITY;
-  readonly #pollTimes = new PollTimes();
   /** Estimated memory of the instances that have been decoded from a snapshot so far. */
   #loadedBytes = 0;
   #failure: RollcallError | undefined;
@@ -162,7 +160,7 @@ export class Materializer<State = unknown> implements CallSink {
   /** Estimated memory outside the quota, without the retained changes. */
   get bytes(): number {
     const contentBytes = this.#view.isInQuota ? 0 : Math.max(this.#view.bytes, this.#loadedBytes);
-    return VIEW_OVERHEAD_BYTES + contentBytes + this.#pollTimes.bytes;
+    return VIEW_OVERHEAD_BYTES + contentBytes;
   }
 
   get changeBytes(): number {
@@ -176,15 +174,6 @@ export class Materializer<State = unknown> implements CallSink {
 
   markUsed(): void {
     this.#lastUsedAtMs = this.#context.deps.nowMs();
-  }
-
-  /**
-   * Records a poll and returns the time since the same reader's previous one. Blocking queries do
-   * not count, because they see changes immediately.
-   */
-  recordPoll(reader: string): number {
-    this.markUsed();
-    return this.#pollTimes.record(reader, this.#lastUsedAtMs);
   }
 
   /** Adds a listener. Returns a function that removes it. */

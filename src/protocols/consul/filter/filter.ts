@@ -12,6 +12,8 @@ export interface Filter {
   /** The same for filters that differ only in spacing and quoting. Empty if there is no filter. */
   readonly key: string;
   matches(entry: object): boolean;
+  /** Returns whether a term selects this field, or one below it. */
+  selects(field: string): boolean;
   /** Like `matches`, but skips the top-level `and` terms that select one of the given fields. */
   matchesIgnoring(entry: object, fields: readonly string[]): boolean;
 }
@@ -38,6 +40,7 @@ export function parseFilter(query: URLSearchParams, selectors: FieldType): Filte
   return {
     key: expressions.length === 0 ? '' : JSON.stringify(expressions),
     matches: (entry) => terms.every(({ test }) => test(entry)),
+    selects: (field) => terms.some(({ selected }) => selected.some((it) => it.startsWith(field))),
     matchesIgnoring: (entry, fields) =>
       terms.every(
         ({ test, selected }) =>

@@ -82,7 +82,8 @@ export function isAllowedByAcl(
 }
 
 export function toWatch({ base, isPrefix }: ReadScope, watch: number, start: WatchStart['start']) {
-  return { type: 'watch', watch, path: base, scope: isPrefix ? 'subtree' : 'node', start } as const;
+  const scope = isPrefix ? 'subtree' : 'node';
+  return { type: 'watch', watch, path: base, scope, start, ignoresAclChanges: true } as const;
 }
 
 export function readSnapshot(

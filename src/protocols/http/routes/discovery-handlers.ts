@@ -1,6 +1,7 @@
 /** REST handlers that discover the instances of a service: list, long poll and pick. */
 
 import { createHash } from 'node:crypto';
+import { Http2ServerRequest } from 'node:http2';
 import type { ServiceState } from '../../../common/catalog/catalog-reader.js';
 import { matchesFilter, toFilterKey } from '../../../common/catalog/instance-filter.js';
 import { endpointsForKey, getEffectiveInstances } from '../../../common/catalog/routing.js';
@@ -17,6 +18,7 @@ import {
   HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_WAIT_MS_MAX,
 } from '../../../common/model/limits.js';
+import type { Polling } from '../../../common/model/reader-lag.js';
 import { type QueryResult, waitForNewResponse } from '../../http-common/blocking-query.js';
 import { encodeInSlices, joinLazily } from '../../http-common/response-body.js';
 import { getSharedBody } from '../../http-common/response-body-cache.js';
@@ -45,8 +47,15 @@ export async function readService(
     const result = await waitForNewResponse({ time, lease, read, encode }, wait);
     return sendInstanceList(c, deps, { ...result, hasWaited: true });
   }
-  const state = await deps.catalogCache.read(c.req.param('service')!, getReader(c));
+  const state = await deps.catalogCache.read(c.req.param('service')!, getReader(c), toPolling(c));
   return sendInstanceList(c, deps, { state, getBody: () => encode(state), hasWaited: false });
+}
+
+function toPolling(c: Request): Polling {
+  const { incoming } = c.env;
+  const connection =
+    incoming instanceof Http2ServerRequest ? incoming.stream.session : incoming?.socket;
+  return { type: 'poll', protocol: 'REST', userAgent: c.req.header('user-agent'), connection };
 }
 
 function encodeInstances(
@@ -187,12 +196,12 @@ export async function pickInstance(
   query: RequestParams,
 ): Promise<Response> {
   const service = c.req.param('service')!;
-  // Read the service without recording a poll. The client uses the picked instance immediately, so
-  // a draining instance need not wait for its next request.
-  const { instances, settings, staleMs } = await catalogCache.waitForChange(service, getReader(c), {
-    after: 0,
-    waitMs: 0,
-  });
+  // The client uses the picked instance at once, so a drain need not wait for its next request.
+  const { instances, settings, staleMs } = await catalogCache.read(
+    service,
+    getReader(c),
+    'inspection',
+  );
   const filter = parseInstanceFilter(query);
   const selector = withoutStates(filter);
   const matchingInstances = instances.filter((instance) => matchesFilter(instance, selector));

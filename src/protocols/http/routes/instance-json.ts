@@ -38,8 +38,19 @@ export const serializeInstance = cacheTextOnReuse('instance json', (instance: In
 
 function toCheckFields(check: HealthCheck): object {
   const { id, kind, status, output, since, timedOut = false, connectFailed = false } = check;
-  const { probers = [], pending = false } = check;
-  return { id, kind, status, output, since, timedOut, connectFailed, probers, pending };
+  const { probers = [], pending = false, recheckRevision } = check;
+  return {
+    id,
+    kind,
+    status,
+    output,
+    since,
+    timedOut,
+    connectFailed,
+    probers,
+    pending,
+    recheckRevision,
+  };
 }
 
 /** Yields the serialized instances joined by `separator`, in chunks of a few dozen kilobytes. */

@@ -35,12 +35,6 @@ export const TARGETS_SCHEMA: JsonSchema = {
 };
 
 /**
- * Wait options that read the catalog immediately without recording a poll. Prometheus sends no
- * application traffic to instances, so a draining instance need not wait for it.
- */
-const NO_WAIT = { after: 0, waitMs: 0 };
-
-/**
  * Lists all instances as scrape targets, including those that are draining or down, whose metrics
  * matter most.
  */
@@ -86,10 +80,10 @@ async function readServices(
   readonly staleMs: number | undefined;
 }> {
   if (name !== undefined) {
-    const { instances, settings, staleMs } = await catalogCache.waitForChange(
+    const { instances, settings, staleMs } = await catalogCache.read(
       name,
       getPrincipal(c),
-      NO_WAIT,
+      'inspection',
     );
     return {
       source: instances,
@@ -97,9 +91,9 @@ async function readServices(
       staleMs,
     };
   }
-  const { services, versionPolicies, staleMs } = await catalogCache.waitForAnyChange(
+  const { services, versionPolicies, staleMs } = await catalogCache.readAll(
     getPrincipal(c),
-    NO_WAIT,
+    'inspection',
   );
   function* listServices() {
     for (const [service, instances] of services)

@@ -37,10 +37,7 @@ export type MessageName = keyof Messages & string;
 export interface DiscoveryDeps {
   /** An agent has no `service`, and does not list its callers. */
   readonly context: Pick<CallContext, 'deps' | 'onFault'> & Partial<Pick<CallContext, 'service'>>;
-  readonly catalogCache: Pick<
-    CatalogCache,
-    'read' | 'waitForChange' | 'waitForAnyChange' | 'subscribe'
-  >;
+  readonly catalogCache: Pick<CatalogCache, 'read' | 'waitForChange' | 'readAll' | 'subscribe'>;
   readonly streams: EventStreamDeps;
   /** Returns how old a state without `staleMs` may be, or undefined while it is current. */
   readonly getStaleAgeMs?: () => number | undefined;

@@ -87,15 +87,10 @@ export class ViewDataSource {
    * that ten thousand instances are not reread for each view.
    */
   getServiceState(service: string, region = this.#localView): Promise<ServiceState> {
-    // A long poll with no wait avoids being recorded as a polling reader that draining instances
-    // must wait for.
-    return this.#deps.catalogCache.waitForChange(
+    return this.#deps.catalogCache.read(
       service,
       { ...this.viewer.principal, region },
-      {
-        after: -1,
-        waitMs: 0,
-      },
+      'inspection',
     );
   }
 
@@ -107,7 +102,7 @@ export class ViewDataSource {
   /** Returns the instances of all services that the user may read, like `getServiceState`. */
   getCatalog(): Promise<CatalogState> {
     const principal = { ...this.viewer.principal, region: this.#localView };
-    return this.#deps.catalogCache.waitForAnyChange(principal, { after: -1, waitMs: 0 });
+    return this.#deps.catalogCache.readAll(principal, 'inspection');
   }
 
   /**

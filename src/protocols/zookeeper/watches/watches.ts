@@ -6,6 +6,7 @@
  *
  * Invariant: a feed is running for every ZooKeeper watch that is set or pending on a path.
  */
+import type { Time } from '../../../common/lib/environment.js';
 import { type EventBatch, type TreeEvent, visibleEventType } from '../../../common/model/event.js';
 import type { Revision, SessionId } from '../../../common/model/id-types.js';
 import { isOmittedFor, type OmissionBatch } from '../../../common/model/omission.js';
@@ -15,6 +16,7 @@ import type { Query, QueryResult } from '../../../server/member/read-query-types
 import type { SetWatchesRequest, WatcherType, ZooKeeperRequest } from '../jute/messages.js';
 import type { EventType } from '../jute/opcodes.js';
 import type { WatchEvent } from '../jute/reply-writer.js';
+import { DeferredDeletions } from './deferred-deletions.js';
 
 export const DATA = 1;
 export const CHILDREN = 2;
@@ -163,9 +165,20 @@ export class Watches {
   readonly #view: ClientView;
   /** Events up to this revision are from before the client's watches were restored. */
   replayRevision = 0;
+  readonly deletions: DeferredDeletions<OrderedWatchEvent>;
 
-  constructor(view: ClientView) {
+  /** `onEventsDue` is called when a timer has queued events. */
+  constructor(view: ClientView, time: Pick<Time, 'after'>, onEventsDue: () => void) {
     this.#view = view;
+    const release = (events: readonly OrderedWatchEvent[]) => {
+      for (const event of events) this.#queuedEvents.push(event);
+    };
+    this.deletions = new DeferredDeletions({
+      time,
+      isOmitted: view.isOmitted,
+      release,
+      onTimeout: onEventsDue,
+    });
   }
 
   /**
@@ -262,11 +275,14 @@ export class Watches {
 
   /**
    * Fires the watches as if the instances that have left the client's child list were deleted, and
-   * those that have returned were created.
+   * those that have returned were created. A client that watches the list gets the deletions only
+   * when it has read an instance that replaces them.
    */
-  onOmissionsChanged({ servicePath, changes, revision }: OmissionBatch): void {
+  onOmissionsChanged({ servicePath, changes, hasAddition, revision }: OmissionBatch): void {
     const { session, canRead } = this.#view;
     let feeds = this.#listFeedsAbove(servicePath);
+    const defersDeletions = hasAddition && feeds.length > 0;
+    const firstIndex = this.#queuedEvents.length;
     let ordinal = OMISSION_ORDINAL_BASE;
     for (const [id, { before, after }] of changes) {
       const hasLeft = isOmittedFor(after, session);
@@ -281,6 +297,13 @@ export class Watches {
       feeds = feeds.filter(({ scope }) => scope !== 'names');
       ordinal++;
     }
+    if (!defersDeletions) return;
+    const deletions: OrderedWatchEvent[] = [];
+    for (const event of this.#queuedEvents.splice(firstIndex)) {
+      const isDeferred = event.type === 'deleted' && event.zxid === revision;
+      (isDeferred ? deletions : this.#queuedEvents).push(event);
+    }
+    this.deletions.add(servicePath, deletions);
   }
 
   /** Returns the feeds of a service's node and of its ancestors that concern its children. */
@@ -391,8 +414,9 @@ export class Watches {
   }
 
   #fire(watchEvent: OrderedWatchEvent, watchedPath: WatchedPath, kinds: number): void {
-    this.#queuedEvents.push(watchEvent);
     const { path, type } = watchEvent;
+    this.deletions.beforeEvent(path);
+    this.#queuedEvents.push(watchEvent);
     const droppedKinds = this.#dropped.get(path);
     if (droppedKinds !== undefined)
       this.#dropped.set(path, droppedKinds | KINDS_DROPPED_BY_EVENT[type]);

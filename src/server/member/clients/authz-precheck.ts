@@ -271,6 +271,9 @@ export function createAuthzRecheckQueue({ clock, reads, host }: AuthzRecheckDeps
       count++;
       pendingRechecks.push(recheck);
     },
+    get isEmpty(): boolean {
+      return pendingRechecks.length === 0;
+    },
     /**
      * Starts one linearizable read, after which all waiting authorization rechecks run. Called once
      * per session tick (100 ms).

@@ -120,7 +120,7 @@ export class ClientConnection implements Attachment, Subscriber {
   members: MemberAddresses | undefined;
   /** If true, bookmarks accompany heartbeat acknowledgements instead of being sent periodically. */
   bookmarksOnTouch = false;
-  /** Time at which a session stream gets its next bookmark. */
+  /** Time at which the client gets its next bookmark. */
   bookmarkDueMs = 0;
   /** The number of the client's last heartbeat, until it is acknowledged. */
   pendingTouch: number | undefined;
@@ -499,7 +499,7 @@ export class ClientConnection implements Attachment, Subscriber {
    */
   sendKeepalive(nowMs: number, tickMs: number): void {
     if (!this.ordered || this.#urgent.length > 0) return;
-    const isWaiting = this.#openCount > 0 || this.pendingTouch !== undefined;
+    const { isWaiting } = this;
     let dueMs = this.#deliveredAtMs + QUIET_MS_MAX;
     if (isWaiting && !this.#isQuiet) {
       const delayMs =
@@ -508,6 +508,11 @@ export class ClientConnection implements Attachment, Subscriber {
       dueMs = this.#waitingSinceMs - tickMs + delayMs;
     } else if (!isWaiting && !(this.expectsBookmarks && this.#isStale)) return;
     if (nowMs >= dueMs) this.pushUrgent({ type: 'progress' });
+  }
+
+  /** True while the client waits for a response, or for the acknowledgement of a heartbeat. */
+  get isWaiting(): boolean {
+    return this.#openCount > 0 || this.pendingTouch !== undefined;
   }
 
   /** True for a session stream that gets a bookmark every QUIET_MS_MAX while it is LIVE. */

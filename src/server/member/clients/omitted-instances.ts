@@ -280,9 +280,13 @@ export class OmittedInstances {
       else if (!this.#unusedSince.has(service)) this.#unusedSince.set(service, time);
       for (const id of changed.createdIds) changes.delete(id);
       if (changes.size === 0) continue;
+      const hasAddition = [...changes.keys(), ...changed.createdIds].some(
+        (id) => service.getOmission(id) === undefined,
+      );
+      const { revision } = events[0]!;
       for (const [observer, root] of this.#observers)
         if (root === extractNamespaceRoot(path))
-          observer({ servicePath: toClientPath(path), changes, revision: events[0]!.revision });
+          observer({ servicePath: toClientPath(path), changes, hasAddition, revision });
     }
     for (const [service, since] of this.#unusedSince) {
       if (time - since < RELEASE_AFTER_MS) break;

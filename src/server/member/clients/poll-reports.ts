@@ -1,5 +1,7 @@
-/** Adds the polling clients that agents report to those that poll this member. */
+/** Admits the lags that agents, region links and `rollcall render` report. */
+import type { DrainWaits } from '../../../common/catalog/drain-wait.js';
 import { SERVICES_ROOT, servicePath } from '../../../common/codec/instance.js';
+import { fromPollInterval } from '../../../common/codec/poll-interval.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import { RateLimiter } from '../../../common/lib/rate-limiter.js';
 import {
@@ -9,17 +11,16 @@ import {
 } from '../../../common/model/limits.js';
 import { qualifyPath } from '../../../common/model/namespace.js';
 import { validateName } from '../../../common/model/path.js';
-import { REMOTE_POLL_SUFFIX } from '../../../common/model/regions.js';
 import type { State } from '../../state/state-machine.js';
 import { POLL_REPORT_BURST } from '../limits.js';
-import type { PollerTracker, PollsReport } from '../member-api.js';
+import type { PollsReport } from '../member-api.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
 
 interface PollReportsDeps {
   readonly state: State;
   readonly clock: Clock;
   readonly authorizer: Pick<ReadAuthorizer, 'allows' | 'isVisibleByAcl'>;
-  readonly readers: Pick<PollerTracker, 'recordPoll'>;
+  readonly drainWaits: Pick<DrainWaits, 'merge'>;
 }
 
 interface ReportingConnection {
@@ -35,32 +36,27 @@ export class PollReports {
   }
 
   record(connection: ReportingConnection, { polls }: Pick<PollsReport, 'polls'>): void {
-    const { clock, readers } = this.#deps;
+    const { clock, drainWaits } = this.#deps;
     const limiter =
       this.#limiters.get(connection) ?? new RateLimiter(POLL_REPORT_MS, POLL_REPORT_BURST);
     this.#limiters.set(connection, limiter);
     if (polls.length > POLL_REPORT_ROWS_MAX || !limiter.tryAcquire(clock.nowMs())) return;
-    for (const { service, intervalMs } of polls)
-      if (
-        intervalMs <= POLLER_IDLE_TIMEOUT_MS &&
-        this.#mayReport(connection, toServiceName(service))
-      )
-        readers.recordPoll(connection.binding.root, service, intervalMs);
+    for (const poll of polls) {
+      const lag = fromPollInterval(poll, connection.binding.root);
+      if (lag.lagMs <= POLLER_IDLE_TIMEOUT_MS && this.#mayReport(connection, lag.service))
+        drainWaits.merge(lag);
+    }
   }
 
   /** The service must exist, so that the size of the catalog bounds the number of records. */
-  #mayReport({ binding: { identities, root } }: ReportingConnection, service: string): boolean {
+  #mayReport({ binding: { identities, root } }: ReportingConnection, service?: string): boolean {
     const { state, authorizer } = this.#deps;
-    if (service !== '' && validateName(service) !== undefined) return false;
-    const path = qualifyPath(root, service === '' ? SERVICES_ROOT : servicePath(service));
+    if (service !== undefined && validateName(service) !== undefined) return false;
+    const path = qualifyPath(root, service === undefined ? SERVICES_ROOT : servicePath(service));
     return (
       state.tree.stat(path) !== undefined &&
       authorizer.allows(identities, 'read', path) &&
       authorizer.isVisibleByAcl(identities, path)
     );
   }
-}
-
-function toServiceName(name: string): string {
-  return name.endsWith(REMOTE_POLL_SUFFIX) ? name.slice(0, -REMOTE_POLL_SUFFIX.length) : name;
 }

@@ -191,6 +191,7 @@ export class ReadScheduler {
    * earlier requests on `activeConnections`.
    */
   run(activeConnections: Iterable<ClientConnection>): void {
+    if (this.#pending.size === 0 && this.#awaitingApply.length === 0 && this.#ready.isEmpty) return;
     const appliedIndex = this.#deps.state.tree.revision;
     for (let slot = this.#awaitingApply.take(appliedIndex); slot !== undefined; ) {
       this.#markReady(slot);
@@ -606,6 +607,10 @@ export class ConnectionWorkQueue {
     this.#clock = clock;
   }
 
+  get isEmpty(): boolean {
+    return this.#fairQueue.length === 0;
+  }
+
   /** Whether the time slice of this event-loop iteration has time left. */
   get hasTime(): boolean {
     return this.#clock.nowMs() < this.#sliceEndMs;
@@ -632,6 +637,7 @@ export class ConnectionWorkQueue {
    * iteration.
    */
   run(processConnection: (connection: ClientConnection) => void): boolean {
+    if (this.isEmpty) return false;
     this.#sliceEndMs = this.#clock.nowMs() + CLIENT_WORK_SLICE_MS_MAX;
     const deferredConnections: ClientConnection[] = [];
     this.#deferred = deferredConnections;

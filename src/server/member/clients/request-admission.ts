@@ -10,6 +10,7 @@ import { type ResourceUsage, withinFairShare } from '../../../common/admission/f
 import { encodeBody, hashBody } from '../../../common/codec/command.js';
 import { validateText } from '../../../common/codec/command-field-codecs.js';
 import { instancePath } from '../../../common/codec/instance.js';
+import { downgradeBody } from '../../../common/codec/version-13.js';
 import { unreachable } from '../../../common/lib/assert.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import { minVersionForCommand } from '../../../common/model/cluster-version.js';
@@ -218,8 +219,9 @@ export class RequestAdmission {
   }
 
   #propose(sender: Omit<Envelope, 'origin'>, body: Uint8Array, slot: Slot): void {
-    const { reads, writeAdmission } = this.#deps;
-    reads.addWrite(slot, body.length, () => writeAdmission.add(sender, body, slot));
+    const { reads, writeAdmission, state } = this.#deps;
+    const readable = downgradeBody(sender.kind, body, state.tree.version);
+    reads.addWrite(slot, readable.length, () => writeAdmission.add(sender, readable, slot));
   }
 
   #openWriteSlot(connection: ClientConnection, request: WriteRequest): Slot {

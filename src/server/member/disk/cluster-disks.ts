@@ -63,9 +63,16 @@ export class ClusterDisks {
   }
 
   #isEveryQuorumWaiting(waitMs: number): boolean {
+    if (!this.#isAnyWaiting(waitMs)) return false;
     const voters = this.#reachableVoters;
     const readyCount = voters.filter(({ diskWaitMs }) => diskWaitMs < waitMs).length;
     return readyCount < this.#quorum && voters.length >= this.#quorum;
+  }
+
+  #isAnyWaiting(waitMs: number): boolean {
+    for (const { status } of this.#deps.peers.statuses.values())
+      if (status.diskWaitMs >= waitMs) return true;
+    return this.own.diskWaitMs >= waitMs;
   }
 
   get #quorum(): number {

@@ -42,10 +42,10 @@ export function watchLogDisk(
    * Checks the disk on a timer, because a stalled disk never completes the write that would trigger
    * a check.
    */
-  const tick = (nowMs: number): void => {
+  const tick = (nowMs: number, count = 1): void => {
     const wasStalled = health.isStalled;
     checkLogPresent(nowMs);
-    health.tick(nowMs);
+    health.tick(nowMs, count);
     if (health.takeProbe()) probe();
     report(health.status, health.isOutlier);
     if (health.isStalled === wasStalled) return;
@@ -80,8 +80,8 @@ const OUTLIER_RATIO = 4;
 /**
  * Stall detector for the log's disk. The disk is stalled if it hangs or is an outlier. It becomes an
  * outlier when a write exceeds the limit while a quorum of the other voters is much faster. It stays
- * one until several spaced probe writes are fast, or there is no such quorum. Each tick adds at most
- * two tick lengths to the clock, so that a paused process does not blame its disk.
+ * one until several spaced probe writes are fast, or there is no such quorum. The clock runs at most
+ * one tick ahead of those that were counted, so that a paused process does not blame its disk.
  */
 export class DiskHealth {
   readonly #options: DiskHealthOptions;
@@ -144,12 +144,17 @@ export class DiskHealth {
     else if (write?.isProbe === true) this.#fastProbeCount++;
   }
 
-  /** Advances the clock and updates `isStalled`, which changes only here. */
-  tick(nowMs: number): void {
+  /** Advances the clock after `count` ticks. */
+  advance(nowMs: number, count: number): void {
     const elapsedMs = nowMs - (this.#tickedAtMs ?? nowMs);
     this.#tickedAtMs = nowMs;
-    const { limitMs, tickMs, getPeerLatencyMs } = this.#options;
-    this.#nowMs += Math.min(elapsedMs, 2 * tickMs);
+    this.#nowMs += Math.min(elapsedMs, (count + 1) * this.#options.tickMs);
+  }
+
+  /** Advances the clock and updates `isStalled`, which changes only here. */
+  tick(nowMs: number, count = 1): void {
+    this.advance(nowMs, count);
+    const { limitMs, getPeerLatencyMs } = this.#options;
     const { diskWaitMs, diskLatencyMs } = this.status;
     this.#isHung = diskWaitMs >= DISK_HUNG_MS;
     if (this.waitingMs > limitMs) this.#fastProbeCount = 0;

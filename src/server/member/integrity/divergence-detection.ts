@@ -109,6 +109,11 @@ export class IntegrityMonitor {
     this.#comparison.record(from, revision, digest);
   }
 
+  /** True if `findLocalMismatch` has digests to compare. */
+  get hasNewDigests(): boolean {
+    return this.#comparison.hasNewDigests;
+  }
+
   onLeaderChanged(): void {
     this.#leaderChangedAtMs = this.#deps.clock.nowMs();
   }
@@ -199,7 +204,7 @@ export class DigestComparison {
   /** The latest revision at which a majority had the same digest. */
   #agreedRevision = 0;
   #disagreement: Disagreement | undefined;
-  #hasNewDigests = false;
+  hasNewDigests = false;
   /** Number of state digest comparisons in which this member agreed with a majority. */
   agreements = 0;
   /** Number of state digest comparisons in which at least one member differed. */
@@ -228,7 +233,7 @@ export class DigestComparison {
     if (memberDigests.get(revision) === digest) return;
     memberDigests.set(revision, digest);
     if (revision <= this.#agreedRevision) this.#countLateMismatch(revision, digest);
-    this.#hasNewDigests = true;
+    this.hasNewDigests = true;
     if (memberDigests.size > DIGESTS_RETAINED)
       memberDigests.delete(memberDigests.keys().next().value!);
   }
@@ -243,8 +248,8 @@ export class DigestComparison {
    * majority.
    */
   findLocalMismatch(nowMs: number): DigestMismatch | undefined {
-    if (!this.#hasNewDigests) return undefined;
-    this.#hasNewDigests = false;
+    if (!this.hasNewDigests) return undefined;
+    this.hasNewDigests = false;
     for (const [revision, localDigest] of this.#digests.get(this.#deps.self) ?? []) {
       if (revision <= this.#agreedRevision) continue;
       const digests = this.#digestsAt(revision);

@@ -357,6 +357,8 @@ interface ReaperDeps {
   };
   /** Returns a lower bound for the timestamp of the next log batch. */
   stampMs(): number;
+  /** Returns whether callers have recently failed to call a service, given its full name. */
+  hasFailedCalls?(service: string): boolean;
   propose(body: LeaderCommand): void;
 }
 
@@ -462,6 +464,7 @@ export class Reaper {
     const idleMs = node.kind === 'ttl' ? node.ttlMs : containerMs;
     const deadline = this.#clock.getDeadline(timer.idleSince, idleMs);
     if (timer.isProposed || deadline > this.#clock.now) return true;
+    if (node.service !== undefined && this.#deps.hasFailedCalls?.(node.service)) return true;
     timer.isProposed = true;
     const { path, createRevision, modifyRevision, createCount } = node;
     return this.#propose({ kind: 'reap', path, createRevision, modifyRevision, createCount });

@@ -65,6 +65,8 @@ interface LeaderDutiesDeps {
   readonly log: LeaderLog;
   readonly readIndexRounds: ReadIndexRounds;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
+  /** Returns whether callers have recently failed to call a service, given its full name. */
+  readonly hasFailedCalls: (service: string) => boolean;
 }
 
 /** A session expiry that waits for its quorum round. */
@@ -333,7 +335,7 @@ export class LeaderDuties {
 
   /** Recreates all timers, discarding those of an earlier term. */
   #resetTimers(): void {
-    const { state, log, clock } = this.#deps;
+    const { state, log, clock, hasFailedCalls } = this.#deps;
     const { sessionTickMs: tickMs, containerIdleMs } = this.#tuning;
     const propose = (body: LeaderCommand): void => this.propose(body);
     const reap = (body: LeaderCommand): void => {
@@ -341,7 +343,7 @@ export class LeaderDuties {
       this.propose(body);
     };
     const stampMs = (): number => log.stampMs();
-    const reaperDeps = { state, stampMs, propose: reap };
+    const reaperDeps = { state, stampMs, hasFailedCalls, propose: reap };
     this.#sessionTimers = new SessionExpiryWheel(this.#tuning.sessionTickMs);
     const checkDeps = {
       getChecks: (path: string) => state.tree.extensions.timedChecksAt(path),

@@ -14,13 +14,15 @@
 
 import {
   type FallbackPolicy,
+  isLocalHealthy,
   listServedSuspects,
   parseFallbackPolicy,
   type Suspect,
+  type SuspectPolicy,
 } from '../../../common/catalog/fallback.js';
 import { isCapacity } from '../../../common/catalog/routing.js';
 import { getPool, type VersionedInstance } from '../../../common/catalog/version-policy.js';
-import { getSuspectTimeoutMs } from '../../../common/codec/balancing-fields.js';
+import { getFailoverPolicy, getSuspectTimeoutMs } from '../../../common/codec/balancing-fields.js';
 import { decodeServiceNode } from '../../../common/codec/service-node.js';
 import { groupBy } from '../../../common/lib/collections/group-by.js';
 import type { UpdateSuspect } from '../../../common/model/command.js';
@@ -145,7 +147,7 @@ interface Prediction {
   readonly until: number;
 }
 
-interface ServiceSnapshot extends FallbackPolicy {
+interface ServiceSnapshot extends SuspectPolicy {
   readonly path: string;
   readonly suspectTimeoutMs: number;
   readonly suspects: readonly SuspectInfo[];
@@ -498,9 +500,10 @@ export class SuspectMonitor {
     const servedForService = toPathSet(listServedSuspects(responsive, suspects, service));
     if (versions === undefined) return { servedForService, servedForAnySide: servedForService };
     const pools = new Set(suspects.map((suspect) => getPool(suspect, versions)));
+    const hasSubstitute = service.hasSubstitute || responsive.some(isLocalHealthy);
     const bySide = [...pools].flatMap((pool) => {
       const isOnSide = (candidate: VersionedInstance) => getPool(candidate, versions) === pool;
-      const policy = { ...service, versions: undefined };
+      const policy = { ...service, versions: undefined, hasSubstitute };
       return listServedSuspects(responsive.filter(isOnSide), suspects.filter(isOnSide), policy);
     });
     return {
@@ -570,11 +573,15 @@ export class SuspectMonitor {
     const settings = decodeServiceNode(node?.data);
     const policy = parseFallbackPolicy(settings);
     if (hasChanged && !this.#prefetch(path, policy)) return undefined;
-    const suspects = this.#deps.state.tree.members.suspects(path);
+    const { members } = this.#deps.state.tree;
+    const suspects = members.suspects(path);
+    const regions = getFailoverPolicy(settings.fields)?.regions ?? [];
     this.#reads += READS_PER_SERVICE + suspects.length;
     return {
       path,
       ...policy,
+      // A current copy outranks suspects in any case (`selectRegion`).
+      hasSubstitute: regions.some((region) => members.hasStaleCopy(path, region)),
       suspectTimeoutMs: getSuspectTimeoutMs(settings.fields),
       suspects,
     };

@@ -23,7 +23,7 @@ import {
 } from '../../../common/model/membership.js';
 import {
   firstMessageNumber,
-  type MemberStatus,
+  type MemberDescription,
   type MembershipReply,
   type MembershipRequestMessage,
 } from '../../../common/model/peer-messages.js';
@@ -50,8 +50,7 @@ export interface MembershipChangesDeps {
   readonly state: State;
   readonly clock: Clock;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
-  /** Returns the status of this member. */
-  status(): MemberStatus;
+  describeSelf(): MemberDescription;
   upgrade(request: UpgradeRequest, respond: (response: MembershipResponse) => void): void;
 }
 
@@ -61,6 +60,7 @@ export interface MembershipChangesDeps {
  */
 const JOIN_WAIT_EXPIRY_MS = 15_000;
 const AUTO_CHANGE_INTERVAL_MS = 100;
+const SETTLED_CHANGE_INTERVAL_MS = 500;
 /**
  * A gap this long between ticks means that this process was paused, and links may have closed
  * meanwhile.
@@ -99,6 +99,7 @@ export class MemberChanges {
    * from the cluster. Keyed by name.
    */
   readonly #barredJoiners = new LruCache<string, BarredJoiner>(PENDING_JOINS_MAX);
+  #plannedFor: Configuration | undefined;
   #steppedAtMs = 0;
 
   constructor(self: MemberId, deps: MembershipChangesDeps, { silentMs }: Pick<Tuning, 'silentMs'>) {
@@ -156,8 +157,13 @@ export class MemberChanges {
     if (!raft.isReady || nowMs - this.#tickedAtMs >= PROCESS_PAUSE_MS)
       this.#observingSinceMs = nowMs;
     this.#tickedAtMs = nowMs;
-    if (nowMs - this.#steppedAtMs < AUTO_CHANGE_INTERVAL_MS) return;
+    // Only a learner's progress is worth following closely. The other reasons come with statuses.
+    const { configuration } = raft;
+    const isSettled = configuration.learners.length === 0 && configuration === this.#plannedFor;
+    const intervalMs = isSettled ? SETTLED_CHANGE_INTERVAL_MS : AUTO_CHANGE_INTERVAL_MS;
+    if (nowMs - this.#steppedAtMs < intervalMs) return;
     this.#steppedAtMs = nowMs;
+    this.#plannedFor = configuration;
     if (!raft.isReady) return;
     const autoPlan = planAutomaticChange(this.#buildClusterView());
     const plan = autoPlan && withAuditInfo(autoPlan, { actor: this.#signature, reason: '' });
@@ -231,7 +237,7 @@ export class MemberChanges {
   }
 
   #buildClusterView(): ClusterView {
-    const { raft, peers, clock, status } = this.#deps;
+    const { raft, peers, clock, describeSelf } = this.#deps;
     const nowMs = clock.nowMs();
     return {
       self: this.#self,
@@ -242,7 +248,7 @@ export class MemberChanges {
         id !== this.#self &&
         nowMs - Math.max(this.#observingSinceMs, peers.lastContactMs(id) ?? 0) >= this.#silentMs,
       getAddress: (id) =>
-        id === this.#self ? status().peerAddress : peers.getAdvertisedAddress(id, nowMs),
+        id === this.#self ? describeSelf().peerAddress : peers.getAdvertisedAddress(id, nowMs),
       hasCaughtUp: (id) => raft.hasCaughtUp(id),
       getLag: (id) => {
         const matchIndex = raft.followers.find((item) => item.id === id)?.matchIndex ?? 0;
@@ -256,7 +262,7 @@ export class MemberChanges {
   }
 
   get #signature(): string {
-    return formatActor('', [memberIdentity(this.#deps.status().name)]);
+    return formatActor('', [memberIdentity(this.#deps.describeSelf().name)]);
   }
 
   #recordBarredJoiner(member: ConfiguredMember): void {

@@ -161,6 +161,8 @@ interface LatencyMetricOptions {
   readonly buckets: number[];
 }
 
+const PENDING_OBSERVATIONS_MAX = 256;
+
 /**
  * Registers a latency histogram and a gauge for its recent maximum. Returns a function that records
  * a duration.
@@ -170,7 +172,13 @@ function createLatencyMetric(
   { name, help, maxHelp, buckets }: LatencyMetricOptions,
 ) {
   const options = { name: `${PREFIX}${name}_seconds`, help, buckets, registers: [registry] };
-  const histogram = new Histogram(options);
+  // An observation takes a tenth of a millisecond in a quiet member, which a notification would
+  // wait for. They are therefore made in batches, and before a scrape.
+  const pending: number[] = [];
+  const collect = (): void => {
+    for (const seconds of pending.splice(0)) histogram.observe(seconds);
+  };
+  const histogram = new Histogram({ ...options, collect });
   const recentMax = new RecentMax(performance.now());
   const values = () => [{ value: recentMax.read(performance.now()), labels: {} }];
   registerCustomMetric(registry, {
@@ -180,7 +188,7 @@ function createLatencyMetric(
     values,
   });
   return (seconds: number): void => {
-    histogram.observe(seconds);
+    if (pending.push(seconds) >= PENDING_OBSERVATIONS_MAX) collect();
     recentMax.observe(seconds);
   };
 }

@@ -45,16 +45,25 @@ export interface ProbeRunnerDeps {
   readonly selfName: string;
   /** Returns the members that can run probes, or undefined while this member has no quorum. */
   getMembers(): readonly string[] | undefined;
+  /** Returns whether the cluster's version has a `recheckRevision` in the results of checks. */
+  canRecheck(): boolean;
   /** Runs one probe with its timeout. Rejects if it has no result, or if `signal` aborts. */
   probe(probe: Probe, instance: ProbedInstance, signal: AbortSignal): Promise<ProbeResult>;
   /** Reports a result to the cluster. Never rejects: the next probe reports again. */
   report(instance: ProbedInstance, report: ProbeReport): Promise<void>;
 }
 
+interface RunningCheck {
+  readonly probe: Probe;
+  readonly controller: AbortController;
+  readonly streak: ResultStreak;
+  readonly recheckRevision: number;
+}
+
 interface Entry {
   instance: ProbedInstance;
   /** The checks that this member runs, by id. */
-  readonly running: Map<string, { readonly probe: Probe; readonly controller: AbortController }>;
+  readonly running: Map<string, RunningCheck>;
 }
 
 export class ProbeRunner {
@@ -120,14 +129,27 @@ export class ProbeRunner {
       controller.abort();
       entry.running.delete(checkId);
     }
-    for (const [checkId, probe] of assigned)
-      if (!entry.running.has(checkId)) this.#start(entry, checkId, probe);
+    const requested = extension.health.annotations?.recheckRevision;
+    for (const [checkId, probe] of assigned) {
+      const running = entry.running.get(checkId);
+      const recheckRevision = Number(
+        requested ??
+          running?.recheckRevision ??
+          findCheck(extension, checkId)!.recheckRevision ??
+          0,
+      );
+      if (running?.recheckRevision === recheckRevision) continue;
+      // A recheck runs at once, and abandons a run that has begun too early.
+      running?.controller.abort();
+      const streak = running?.streak ?? new ResultStreak(probe);
+      const controller = new AbortController();
+      this.#start(entry, checkId, { probe, controller, streak, recheckRevision });
+    }
   }
 
-  #start(entry: Entry, checkId: string, probe: Probe): void {
-    const controller = new AbortController();
-    const { signal } = controller;
-    const streak = new ResultStreak(probe);
+  #start(entry: Entry, checkId: string, running: RunningCheck): void {
+    const { probe, streak, recheckRevision } = running;
+    const { signal } = running.controller;
     const getCheck = () => findCheck(entry.instance.extension, checkId)!;
     // Another member has reached the threshold of failures, so one more confirms it.
     let isConfirming = listFailedProbers(getCheck()).some(
@@ -140,9 +162,12 @@ export class ProbeRunner {
       const isFinal = streak.record(result) || isConfirming || result.status === getCheck().status;
       const kind = result.isForbidden ? 'forbidden' : isFinal ? 'final' : 'provisional';
       const source = { member: this.#deps.selfName, liveMembers: this.#members, kind } as const;
-      await this.#deps.report(entry.instance, { checkId, result: pickResult(result), source });
+      const reported = pickResult(
+        this.#deps.canRecheck() ? { ...result, recheckRevision } : result,
+      );
+      await this.#deps.report(entry.instance, { checkId, result: reported, source });
     };
-    entry.running.set(checkId, { probe, controller });
+    entry.running.set(checkId, running);
     const schedule = { time: this.#deps.time, getIntervalMs: () => probe.intervalMs };
     void runPeriodically(run, schedule, signal);
   }

@@ -6,6 +6,7 @@ import { createProbe } from '../../../common/health/probes/probe.js';
 import type { ProbePolicy } from '../../../common/health/probes/probe-policy.js';
 import type { Cancel } from '../../../common/lib/environment.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
+import { RECHECK_VERSION } from '../../../common/model/cluster-version.js';
 import { isRollcallError } from '../../../common/model/errors.js';
 import type { CheckResult, Probe } from '../../../common/model/health-check.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../../common/model/namespace.js';
@@ -88,6 +89,7 @@ function createRunnerDeps(
     logger,
     selfName: service.status().self.name,
     getMembers: () => listProbingMembers(service),
+    canRecheck: () => service.clusterVersion >= RECHECK_VERSION,
     probe: async (probe, { extension }, signal) => {
       const policy = createMemberPolicy(allowlist, lookup, extension.owner.host);
       let isForbidden = false;

@@ -308,11 +308,13 @@ function countServing(instances: readonly ObservedInstance[]): number {
   return instances.filter(({ weight }) => weight > 0).length || instances.length;
 }
 
-function classify({ reasons = [] }: Instance): ObservedInstance['condition'] {
+function classify({ reasons = [], annotations }: Instance): ObservedInstance['condition'] {
   const hasAny = (...names: StatusReason[]) => names.some((name) => reasons.includes(name));
   if (reasons.length === 0) return 'healthy';
   if (hasAny('drained', 'host_drained', 'reported_draining', 'maintenance', 'no_port'))
     return 'excused';
+  // An instance that awaits its first result after a drain has not failed.
+  if (annotations?.recheckRevision && reasons.every((it) => it === 'no_result')) return 'excused';
   return hasAny('reported_starting', 'restored') ? 'starting' : 'failing';
 }
 

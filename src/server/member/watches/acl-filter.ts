@@ -87,21 +87,18 @@ export class WatchAclFilter {
   }
 
   /**
-   * Returns whether a new ACL has hidden or revealed an instance of the batch since its event. The
-   * watch then needs a resync, because it may be sent no event that would correct its list.
+   * Returns whether an ACL hides the watched node itself. The watch would look current and receive
+   * nothing. A registration goes on, because its session still owns the instance.
    */
-  hasAccessChanged({ events }: EventBatch, watch: Watch): boolean {
-    const { channel, subscriber } = watch;
-    if (watch.ignoresAclChanges || channel.scope === 'node' || channel.scope === 'names')
-      return false;
-    const { identities } = subscriber.binding;
-    const isReader = (aclId: number) => this.#tree.allows(aclId, READ, identities, channel.path);
-    const cache = new Map<string, AclChainNode>();
-    return events.some(({ type, path, aclId, stat }) => {
-      if (type !== 'healthChanged' || !isInstancePath(path)) return false;
-      const latestAclId = getLatestAclId(this.#getAclChain(path, channel, cache)!, stat);
-      return isReader(aclId) !== isReader(latestAclId);
-    });
+  isHidden({ subscriber, channel, followsAcls }: Watch): boolean {
+    const { path, scope } = channel;
+    const { identities, session } = subscriber.binding;
+    if (!followsAcls || this.#tree.isAllowedByNodeAcl(path, identities)) return false;
+    return !(
+      scope === 'node' &&
+      isInstancePath(path) &&
+      isOwnedBy(session, this.#tree.stat(path)!)
+    );
   }
 
   #isRegistrantWatch({ subscriber, channel }: Watch): boolean {

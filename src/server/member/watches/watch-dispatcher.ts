@@ -13,13 +13,19 @@ import { type EventBatch, type TreeEvent, visibleEventType } from '../../../comm
 import { asRevision, type Revision } from '../../../common/model/id-types.js';
 import { estimateExtensionBytes } from '../../../common/model/instance-extension.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../common/model/limits.js';
-import { extractNamespaceRoot, qualifyName } from '../../../common/model/namespace.js';
+import {
+  extractNamespaceRoot,
+  qualifyName,
+  toClientPath,
+} from '../../../common/model/namespace.js';
 import type { TreeNode } from '../../../common/model/node.js';
 import { comparePaths, lastPathSegment, parentPath } from '../../../common/model/path.js';
+import type { AclChange } from '../../state/acl.js';
 import { NO_DATA } from '../../state/node-row-allocator.js';
 import type { Tree } from '../../state/state-machine.js';
 import { WATCHES_NOTIFIED_AT_ONCE_MAX } from '../limits.js';
 import type { WatchScope, WatchStart } from '../member-api.js';
+import { AclChangeHistory, altersAccess, isInScope } from './acl-changes.js';
 import { canWatchAsRegistrant, redactNode, WatchAclFilter } from './acl-filter.js';
 import { ManagedInstanceFeed } from './managed-instance-feed.js';
 import {
@@ -39,7 +45,9 @@ export class WatchHub {
   readonly #channels = new ChannelRouter<Channel>();
   readonly #fanOutMax: number;
   readonly #wallMs: () => number;
+  #tree: Tree;
   #aclFilter: WatchAclFilter;
+  #aclChanges: AclChangeHistory;
   #catchUp: WatchCatchUp;
   #count = 0;
   readonly #memory: ClientMemory | undefined;
@@ -57,7 +65,9 @@ export class WatchHub {
     this.#wallMs = wallMs;
     this.#fanOutMax = fanOutMax;
     this.managedInstances = new ManagedInstanceFeed(tree);
+    this.#tree = tree;
     this.#aclFilter = new WatchAclFilter(tree);
+    this.#aclChanges = new AclChangeHistory(tree);
     this.#catchUp = this.#createCatchUp(tree);
   }
 
@@ -101,7 +111,8 @@ export class WatchHub {
       channel,
       quotaKey: subscriber.binding.quotaKey,
       skipsEvents: request.skipsEvents === true,
-      ignoresAclChanges: request.ignoresAclChanges === true,
+      followsAcls: !request.ignoresAclChanges && !request.skipsEvents && channel.scope !== 'names',
+      bypassesAcls: this.#tree.rbac.bypassesReadAcls(subscriber.binding.identities, channel.path),
       position: undefined,
       scan: undefined,
     };
@@ -110,7 +121,30 @@ export class WatchHub {
     this.#adjustCounts(watch, 1);
     const { start } = request;
     if (start === 'snapshot' || start === 'epochChanged') this.#catchUp.beginSnapshot(watch, start);
-    else if (start !== 'now') this.#catchUp.resume(watch, start);
+    else if (start === 'now') return;
+    else if (this.#aclChanges.hasChangedSince(watch, start)) this.#resync(watch);
+    else this.#catchUp.resume(watch, start);
+  }
+
+  /** Resyncs the watches whose client has gained or lost the role that exempts it from ACLs. */
+  onRulesChanged({ watches, binding }: Subscriber): void {
+    for (const watch of watches.values()) {
+      const bypassesAcls = this.#tree.rbac.bypassesReadAcls(binding.identities, watch.channel.path);
+      if (bypassesAcls === watch.bypassesAcls) continue;
+      watch.bypassesAcls = bypassesAcls;
+      if (watch.followsAcls && this.#tree.hasAnyAcl) this.#resync(watch);
+    }
+  }
+
+  #onAclChange(change: AclChange): void {
+    for (const channel of this.#channels.findAround(change.path))
+      if (isInScope(change.path, channel))
+        for (const watch of channel.watches) if (altersAccess(change, watch)) this.#resync(watch);
+  }
+
+  #resync(watch: Watch): void {
+    this.#catchUp.resync(watch);
+    watch.subscriber.scheduleCatchUp();
   }
 
   stop(subscriber: Subscriber, id: number): void {
@@ -130,6 +164,8 @@ export class WatchHub {
   publish(events: readonly TreeEvent[]): void {
     this.#aclFilter.recordDeletions(events);
     this.managedInstances.publish(events);
+    const aclChange = this.#aclChanges.recordNew();
+    if (aclChange !== undefined) this.#onAclChange(aclChange);
     if (this.#channels.size === 0 || events.length === 0) return;
     const matchedChannels: Channel[] = [];
     for (const event of events) this.#channels.route(event, matchedChannels);
@@ -145,7 +181,11 @@ export class WatchHub {
    * Sends the next page to a subscriber's lagging watches. Called when its connection has capacity.
    */
   catchUp(subscriber: Subscriber): void {
-    this.#catchUp.advance(subscriber);
+    for (const { id, channel } of this.#catchUp.advance(subscriber)) {
+      this.stop(subscriber, id);
+      const reason = `permission denied to read ${toClientPath(channel.path)}: its ACL excludes this client`;
+      subscriber.push({ type: 'evicted', reason, watch: id });
+    }
   }
 
   /**
@@ -154,7 +194,9 @@ export class WatchHub {
    */
   replaceTree(tree: Tree): void {
     this.managedInstances.replaceTree(tree);
+    this.#tree = tree;
     this.#aclFilter = new WatchAclFilter(tree);
+    this.#aclChanges = new AclChangeHistory(tree);
     this.#catchUp = this.#createCatchUp(tree);
     for (const channel of this.#channels.values())
       for (const watch of channel.watches) markLagging(watch, BEFORE_ALL_HISTORY);
@@ -199,18 +241,16 @@ export class WatchHub {
       }
       remainingBudget--;
       const visibleBatch = isVisibleToAll ? batch : this.#aclFilter.filterBatch(batch, watch);
-      if (visibleBatch !== batch && this.#aclFilter.hasAccessChanged(batch, watch)) {
-        this.#catchUp.resync(watch);
-        subscriber.scheduleCatchUp();
-        continue;
-      }
-      if (visibleBatch === undefined) {
-        if (this.#aclFilter.getDenial(watch) === undefined) continue;
-        // The catch-up evicts the client, or replays this event if access is granted again first.
+      const isDenied =
+        visibleBatch !== batch &&
+        (this.#aclFilter.isHidden(watch) ||
+          (visibleBatch === undefined && this.#aclFilter.getDenial(watch) !== undefined));
+      if (isDenied) {
+        // The catch-up ends the watch, or replays this event if access is granted again first.
         markLagging(watch, asRevision(batch.revision - 1));
         subscriber.scheduleCatchUp();
-        continue;
       }
+      if (isDenied || visibleBatch === undefined) continue;
       // Flush the connection's completed responses first, because they reflect an older revision
       // than this event.
       subscriber.release();
@@ -300,7 +340,8 @@ class WatchCatchUp {
       markLagging(watch, revision);
   }
 
-  advance(subscriber: Subscriber): void {
+  /** Returns the watches that must end, because an ACL hides their node. */
+  advance(subscriber: Subscriber): readonly Watch[] {
     const laggingWatches = [...subscriber.watches.values()].filter(
       ({ position }) => position !== undefined,
     );
@@ -308,7 +349,10 @@ class WatchCatchUp {
       // A denied watch would skip its events or get an empty snapshot. The periodic check of
       // permissions is too late for that, and misses a revocation that is undone before it runs.
       const reason = this.#aclFilter.getDenial(watch);
-      if (reason !== undefined) return subscriber.push({ type: 'evicted', reason });
+      if (reason !== undefined) {
+        subscriber.push({ type: 'evicted', reason });
+        return [];
+      }
       if (watch.position! < this.#tree.compactRevision) this.resync(watch);
     }
     // A snapshot that has sent no page yet has no events to replay.
@@ -317,11 +361,14 @@ class WatchCatchUp {
     );
     if (watchesToReplay.length > 0) this.#replayHistory(subscriber, watchesToReplay);
     const { revision } = this.#tree;
-    if (watchesToReplay.some(({ position }) => position! < revision)) return;
+    if (watchesToReplay.some(({ position }) => position! < revision)) return [];
+    const hiddenWatches: Watch[] = [];
     for (const watch of laggingWatches) {
-      if (watch.scan === undefined) markCaughtUp(watch);
+      if (this.#aclFilter.isHidden(watch)) hiddenWatches.push(watch);
+      else if (watch.scan === undefined) markCaughtUp(watch);
       else if (subscriber.hasCapacity) this.#sendSnapshotPage(watch);
     }
+    return hiddenWatches;
   }
 
   /**
@@ -368,16 +415,15 @@ class WatchCatchUp {
         through = asRevision(batch.revision - 1);
         break;
       }
-      if (this.#replay(batch, groups) && subscriber.hasCapacity) continue;
+      this.#replay(batch, groups);
+      if (subscriber.hasCapacity) continue;
       through = batch.revision;
       break;
     }
     for (const watch of watchesToReplay) if (watch.position! < through) watch.position = through;
   }
 
-  /** Returns false if a watch has begun a resync, which later responses must not overtake. */
-  #replay(batch: EventBatch, groups: ChannelRouter<ChannelGroup>): boolean {
-    let isComplete = true;
+  #replay(batch: EventBatch, groups: ChannelRouter<ChannelGroup>): void {
     const matchedGroups: ChannelGroup[] = [];
     for (const event of batch.events) groups.route(event, matchedGroups);
     for (const group of matchedGroups) {
@@ -385,26 +431,18 @@ class WatchCatchUp {
       const matchesWholeBatch = group.scope !== 'names' && events.length === batch.events.length;
       const groupBatch = matchesWholeBatch ? batch : { revision: batch.revision, events };
       for (const watch of group.watches)
-        if (watch.position! < batch.revision && !this.#push(watch, groupBatch)) {
-          this.resync(watch);
-          isComplete = false;
-        }
+        if (watch.position! < batch.revision) this.#push(watch, groupBatch);
     }
-    return isComplete;
   }
 
-  /** Returns false, and sends nothing, if the watch needs a resync instead. */
-  #push(watch: Watch, batch: EventBatch): boolean {
+  #push(watch: Watch, batch: EventBatch): void {
     const { subscriber, id, scan } = watch;
     const scannedPart = scan?.cursor === undefined ? batch : filterUpToCursor(batch, scan.cursor);
-    if (scannedPart === undefined) return true;
+    if (scannedPart === undefined) return;
     const visibleBatch = this.#aclFilter.filterBatch(scannedPart, watch);
-    if (visibleBatch !== scannedPart && this.#aclFilter.hasAccessChanged(scannedPart, watch))
-      return false;
-    if (visibleBatch === undefined) return true;
+    if (visibleBatch === undefined) return;
     const page = { type: 'events', watch: id, batch: visibleBatch } as const;
     subscriber.pushPage(page, estimateBytes(visibleBatch.events));
-    return true;
   }
 
   /**
@@ -554,6 +592,13 @@ class ChannelRouter<T extends EventTarget> {
 
   *values(): Iterable<T> {
     for (const targets of Object.values(this.#byScope)) yield* targets.values();
+  }
+
+  /** Yields the targets of a path and its ancestors. */
+  *findAround(path: string): Iterable<T> {
+    for (let at: string | undefined = path; at !== undefined; at = parentPath(at))
+      for (const targets of Object.values(this.#byScope))
+        if (targets.has(at)) yield targets.get(at)!;
   }
 
   add(target: T): void {

@@ -79,7 +79,10 @@ export interface Watch {
   /** Quota key of the client at the time it started the watch. */
   readonly quotaKey: string;
   readonly skipsEvents: boolean;
-  readonly ignoresAclChanges: boolean;
+  /** True if the watch gets a resync or ends when ACLs change what its client may read. */
+  readonly followsAcls: boolean;
+  /** True if the client's roles exempt it from ACLs. */
+  bypassesAcls: boolean;
   /** Set while the watch lags: all events up to this revision have been delivered. */
   position: Revision | undefined;
   /**

@@ -50,6 +50,8 @@ export class WriteForwarder {
   readonly #tuning: Tuning;
   #appliedAtProgress = 0;
   #progressAtMs = 0;
+  /** True if no write was pending at the last tick, and none has arrived since. */
+  #isIdle = true;
   #dispatchedAtMs = Number.POSITIVE_INFINITY;
   #heldUntilMs = 0;
   /** The length of the process pause for which writes are being held, or 0. */
@@ -69,8 +71,11 @@ export class WriteForwarder {
   dispatch(nowMs: number): void {
     const { raft, originQueue, outgoing, clocks } = this.#deps;
     this.#trackPause(nowMs);
+    if (!originQueue.hasUnsent) return;
+    if (this.#isIdle) this.#progressAtMs = nowMs;
+    this.#isIdle = false;
     const { leader } = raft;
-    if (leader === undefined || !originQueue.hasUnsent || nowMs < this.#heldUntilMs) return;
+    if (leader === undefined || nowMs < this.#heldUntilMs) return;
     const sentAt = clocks.estimate(leader);
     if (sentAt === undefined) return;
     const { boot } = originQueue;
@@ -116,7 +121,8 @@ export class WriteForwarder {
    */
   tick(nowMs: number): void {
     const { originQueue } = this.#deps;
-    if (originQueue.count === 0 || originQueue.applied !== this.#appliedAtProgress) {
+    this.#isIdle = originQueue.count === 0;
+    if (this.#isIdle || originQueue.applied !== this.#appliedAtProgress) {
       this.#appliedAtProgress = originQueue.applied;
       this.#progressAtMs = nowMs;
     } else if (nowMs - this.#progressAtMs >= this.#tuning.forwardRetryMs) {
@@ -281,6 +287,11 @@ export class OriginQueue {
     this.#sent = Math.max(this.#sent, requestNumber);
     this.#dropApplied();
     return slot;
+  }
+
+  /** A lower bound for the deadlines of the writes. */
+  get nextDeadlineMs(): number {
+    return this.count === 0 ? Number.POSITIVE_INFINITY : this.#earliestDeadlineMs;
   }
 
   /** Fails the writes whose deadline has passed. Does no scan until the earliest one is due. */
@@ -611,7 +622,7 @@ export class WriteAdmission {
 
   /** Whether any queued write can be admitted now. */
   get canAdmit(): boolean {
-    return this.#fairQueue.some(this.#hasCapacityFor);
+    return this.#fairQueue.length > 0 && this.#fairQueue.some(this.#hasCapacityFor);
   }
 
   /**
@@ -649,6 +660,7 @@ export class WriteAdmission {
    * iteration.
    */
   admitQueued(nowMs: number): void {
+    if (this.#fairQueue.length === 0) return;
     for (let changes = this.#takeNextBatch(); changes.length > 0; changes = this.#takeNextBatch())
       for (const change of changes) this.#admitFromQueue(change, nowMs);
   }

@@ -17,6 +17,7 @@ import { annotateFailOpen } from './fail-open.js';
 import { updateHostAnnotations } from './host-annotations.js';
 import { annotateHostChecks } from './host-checks.js';
 import { updatePrimaries } from './primary.js';
+import { annotateRechecks } from './recheck.js';
 
 /** Each rule sees the annotations and the events of those before it. */
 export function updateAnnotations(context: ApplyContext): void {
@@ -26,6 +27,7 @@ export function updateAnnotations(context: ApplyContext): void {
   const suspectPaths = suspects.takeChanged();
   if (suspectPaths.length === 0 && !context.events.some(({ path }) => isInServicesTree(path)))
     return;
+  annotateRechecks(context);
   annotateHostChecks(context);
   const changes = groupByService(context, suspectPaths.toSorted(comparePaths));
   for (const [service, paths] of changes) {

@@ -1,16 +1,18 @@
 /**
  * Applies the commands that set and remove access rules. Each namespace has its own rules. While
- * rules are enforced, at least one identity must remain a cluster admin, so that operators cannot
- * lock themselves out.
+ * rules are enforced, the last cluster admin cannot be removed, so that operators cannot lock
+ * themselves out. Only a new cluster is enforced without one, until an owner token grants the role.
  */
 import {
   type IssuerRule,
   isBuiltInRole,
+  LOCAL_MEMBER_IDENTITY,
   type NamedRule,
   type Rule,
   type RuleKind,
   type TokenRule,
 } from '../../../common/model/access.js';
+import { INITIAL_ENFORCEMENT_VERSION } from '../../../common/model/access-versions.js';
 import type { RemoveRule, SetRule } from '../../../common/model/command.js';
 import type { Outcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
 import { RULES_MAX } from '../../../common/model/limits.js';
@@ -24,12 +26,22 @@ export function applySetRule(body: SetRule, context: ApplyContext): Outcome {
   const resolvedRule = resolveRule(body, context);
   if ('type' in resolvedRule) return resolvedRule;
   const { name, rule } = resolvedRule;
+  const isInitialMode = rule.kind === 'mode' && isInitialization(context);
+  // Every initial member proposes the mode, and a late proposal must not undo an operator's change.
+  if (isInitialMode && context.state.rbac.has(ROOT, 'mode', '')) return DONE;
   const rejection =
-    checkRule({ name, rule }, context) ?? checkAdminLockout({ name, rule }, context);
+    checkRule({ name, rule }, context) ??
+    (isInitialMode ? undefined : checkAdminLockout({ name, rule }, context));
   if (rejection !== undefined) return rejection;
   context.state.rbac.set(context.root, { name, rule: withRevision({ name, rule }, context) });
   context.audit('access', formatAuditSubject(rule, name), body);
   return DONE;
+}
+
+/** Whether a member sent the command on its own, as it does in `member/initial-access.ts`. */
+function isInitialization({ envelope: { identities }, state }: ApplyContext): boolean {
+  const isFromMember = identities.length === 1 && identities[0] === LOCAL_MEMBER_IDENTITY;
+  return isFromMember && state.version.current >= INITIAL_ENFORCEMENT_VERSION;
 }
 
 export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcome {
@@ -39,7 +51,7 @@ export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcom
   const subject = name === '' ? ruleKind : `${ruleKind} ${name}`;
   if (!rbac.has(root, ruleKind, name)) return rejected('NO_NODE', subject);
   const mayLockOut = root === ROOT && rbac.mode === 'enforce' && ruleKind !== 'mode';
-  if (mayLockOut && !rbac.hasOtherAdmin(ruleKind, name))
+  if (mayLockOut && isLastAdmin(ruleKind, name, context))
     return rejected('INVALID_ARGUMENT', describeAdminLockout(ruleKind, name));
   rbac.remove(root, ruleKind, name);
   // A later role or token with the same name must not inherit anything.
@@ -198,8 +210,19 @@ function checkAdminLockout(
   const mode = rule.kind === 'mode' ? rule.mode : rbac.mode;
   const isAdmin = 'roles' in rule && rule.roles.includes('admin');
   if (root !== ROOT || mode !== 'enforce' || isAdmin) return undefined;
-  if (rbac.hasOtherAdmin(rule.kind, name)) return undefined;
+  const isLockout = rule.kind === 'mode' ? !rbac.hasAdmin : isLastAdmin(rule.kind, name, { state });
+  if (!isLockout) return undefined;
   return rejected('INVALID_ARGUMENT', describeAdminLockout(rule.kind, name));
+}
+
+/** Whether the cluster would lose its last admin with this rule. */
+function isLastAdmin(
+  kind: RuleKind,
+  name: string,
+  { state: { rbac, version } }: Pick<ApplyContext, 'state'>,
+): boolean {
+  if (!rbac.hasAdmin && version.current >= INITIAL_ENFORCEMENT_VERSION) return false;
+  return !rbac.hasOtherAdmin(kind, name);
 }
 
 function describeAdminLockout(kind: RuleKind, name: string): string {

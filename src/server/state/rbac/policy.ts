@@ -23,11 +23,13 @@ import {
   type IssuerRule,
   LOCAL_MEMBER_IDENTITY,
   type NamedRule,
+  parseActorIdentity,
   type Rule,
   type RuleKind,
   type TokenRule,
   type Verb,
 } from '../../../common/model/access.js';
+import { ANONYMOUS_ACTOR_VERSION } from '../../../common/model/access-versions.js';
 import { FIRST_VERSION } from '../../../common/model/cluster-version.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import { ALL_SERVICES } from '../../../common/model/hosts.js';
@@ -195,6 +197,11 @@ export class RbacPolicy {
 
   has(root: string, kind: RuleKind, name: string): boolean {
     return this.#getNamespaceRules(root).get(kind, name) !== undefined;
+  }
+
+  /** Whether any rule grants the cluster admin role. */
+  get hasAdmin(): boolean {
+    return this.hasOtherAdmin('mode', '');
   }
 
   /** Returns whether any rule other than the given one grants the cluster admin role. */
@@ -370,7 +377,13 @@ export class RbacPolicy {
    */
   formatAuditActor(declaredName: string, identities: readonly string[], root = ROOT): string {
     const isIdentityRelevant = this.#mode !== 'open' || this.#getNamespaceRules(root).size > 0;
-    return isIdentityRelevant ? formatActor(declaredName, identities) : declaredName;
+    if (!isIdentityRelevant) return declaredName;
+    // An agent's client may have no identity to append, so its name could pass for another's.
+    const isImpersonation =
+      identities.length === 0 &&
+      parseActorIdentity(declaredName) !== declaredName &&
+      this.#clusterVersion >= ANONYMOUS_ACTOR_VERSION;
+    return formatActor(declaredName, isImpersonation ? [ANONYMOUS_IDENTITY] : identities);
   }
 
   #add(root: string, namedRule: NamedRule): TrackedRow {

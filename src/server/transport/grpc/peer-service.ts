@@ -17,6 +17,7 @@ import {
   status,
 } from '@grpc/grpc-js';
 import type { HostPort } from '../../../common/lib/net/address.js';
+import { formatHostPort } from '../../../common/lib/net/address.js';
 import { startResponseTimeout } from '../../../common/lib/time/system-clock.js';
 import { type ClusterEpoch, epochFromParts } from '../../../common/model/cluster-epoch.js';
 import { RollcallError } from '../../../common/model/errors.js';
@@ -24,7 +25,7 @@ import { asIndex, asTerm, type MemberId } from '../../../common/model/id-types.j
 import type { ForwardedRequest, PeerProtocolRange } from '../../../common/model/peer-messages.js';
 import { closeClient, openClient } from '../../../common/rpc/dedicated-channel.js';
 import { loadSchema } from '../../../common/rpc/protobuf-schema.js';
-import { resolveHostPort, toGrpcTarget } from '../address-resolution.js';
+import { resolveHostPort } from '../address-resolution.js';
 import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX, PEER_WINDOW_BYTES } from '../limits.js';
 import { asUint8Array } from '../link/frame.js';
 import type { PeerAuthenticator } from '../peer-auth.js';
@@ -165,7 +166,8 @@ export function dialPeer(dial: DialOptions, options: ChannelOptions = {}): Clien
     authenticator === undefined
       ? credentials.createInsecure()
       : new PeerAuthCredentials(authenticator, expectedName);
-  return openClient(toGrpcTarget(dial.resolvedAddress), channelCredentials, {
+  const { host, port } = dial.resolvedAddress;
+  return openClient(formatHostPort(host, port), channelCredentials, {
     ...CLIENT_OPTIONS,
     'grpc.default_authority': dial.address,
     ...options,

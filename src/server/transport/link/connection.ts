@@ -236,6 +236,8 @@ interface FrameSink {
   write(frames: Buffer, onWritten?: () => void): void;
 }
 
+const PING_FRAME = encodeFrame('ping');
+
 type ControlFrameKind = 'ping' | 'pong' | 'ack';
 
 /**
@@ -271,12 +273,15 @@ export class LinkWriter {
     this.#sink = sink;
   }
 
-  /** Queues and sends payloads. Returns false if any were dropped because the peer is too slow. */
-  send(payloads: readonly Payload[]): boolean {
+  /**
+   * Queues and sends payloads, after a ping if `withPing` is set. Returns false if any were dropped
+   * because the peer is too slow.
+   */
+  send(payloads: readonly Payload[], withPing = false): boolean {
     let allQueued = this.#isOpen;
     if (this.#isOpen)
       for (const payload of payloads) allQueued = this.#queue.push(payload) && allQueued;
-    this.#flush();
+    this.#flush(withPing ? [PING_FRAME] : []);
     return allQueued;
   }
 
@@ -320,10 +325,9 @@ export class LinkWriter {
     this.#isOpen = false;
   }
 
-  #flush(): void {
+  #flush(frames: Buffer[] = []): void {
     if (!this.#isOpen) return;
     const queue = this.#queue;
-    const frames: Buffer[] = [];
     let inFlightBytes = this.sentBytes - this.#ackedBytes;
     const add = (frame: Buffer): void => {
       frames.push(frame);

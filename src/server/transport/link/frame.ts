@@ -50,17 +50,29 @@ const EMPTY = new Uint8Array(0);
 
 export function encodeFrame(kind: FrameKind, parts: readonly Uint8Array[] = [EMPTY]): Buffer {
   let length = LENGTH_MIN;
-  for (const part of parts) length += part.length;
+  for (let i = 0; i < parts.length; i++) length += parts[i]!.length;
   const bytes = Buffer.allocUnsafe(HEADER_BYTES + length);
-  bytes.writeUInt32LE(encodeHeader(length), 0);
+  writeUint32(bytes, 0, encodeHeader(length));
   bytes[HEADER_BYTES] = FRAME_KINDS.indexOf(kind);
   let offset = HEADER_BYTES + 1;
-  for (const part of parts) {
-    bytes.set(part, offset);
-    offset += part.length;
+  for (let i = 0; i < parts.length; i++) {
+    bytes.set(parts[i]!, offset);
+    offset += parts[i]!.length;
   }
-  bytes.writeUInt32LE(crc32(bytes.subarray(HEADER_BYTES, offset)), offset);
+  const body = new Uint8Array(bytes.buffer, bytes.byteOffset + HEADER_BYTES, offset - HEADER_BYTES);
+  writeUint32(bytes, offset, crc32(body));
   return bytes;
+}
+
+/** Unlike the methods of `Buffer`, these two validate nothing, which takes most of their time. */
+function writeUint32(bytes: Uint8Array, offset: number, value: number): void {
+  for (let i = 0; i < 4; i++) bytes[offset + i] = value >>> (8 * i);
+}
+
+function readUint32(bytes: Uint8Array, offset: number): number {
+  let value = 0;
+  for (let i = 3; i >= 0; i--) value = 256 * value + bytes[offset + i]!;
+  return value;
 }
 
 /**
@@ -96,11 +108,7 @@ export function peekFirstFrameKind(firstBytes: Uint8Array): FrameKind | 'unknown
  */
 function decodeBody(bytes: Uint8Array): Frame | undefined {
   const checksumOffset = bytes.length - CHECKSUM_BYTES;
-  const checksum = new DataView(
-    bytes.buffer,
-    bytes.byteOffset + checksumOffset,
-    CHECKSUM_BYTES,
-  ).getUint32(0, true);
+  const checksum = readUint32(bytes, checksumOffset);
   const kind = FRAME_KINDS[bytes[0]!];
   if (kind === undefined || crc32(bytes.subarray(0, checksumOffset)) !== checksum) return undefined;
   return { kind, payload: bytes.subarray(1, checksumOffset) };
@@ -140,8 +148,9 @@ export class FrameReader {
       if (error !== undefined) return error;
       offset = frameEnd;
     }
+    if (!this.#hasReadPreface) this.#partialFrame = bytes;
     // Copy the remainder, because a view would retain the entire chunk.
-    this.#partialFrame = this.#hasReadPreface ? bytes.slice(offset) : bytes;
+    else this.#partialFrame = offset === bytes.length ? EMPTY : bytes.slice(offset);
     return undefined;
   }
 }

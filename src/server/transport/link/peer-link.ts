@@ -339,8 +339,10 @@ interface OutboundLinkOptions {
  * timeout.
  */
 const HELLO_TIMEOUT_MS = 1_000;
-/** Interval between pings, and also the timeout for the pong. */
-const PING_INTERVAL_MS = 1_000;
+/** Time after which a ping goes out with the next messages, which saves both sides a wake-up. */
+const PING_INTERVAL_MS = 900;
+/** Time after which it goes out alone, and also the timeout for the pong. */
+const PING_TIMEOUT_MS = 1_100;
 
 /**
  * One outbound connection to a peer: connects, exchanges hellos, then carries messages. It reports
@@ -354,6 +356,7 @@ export class OutboundLink {
   #isClosed = false;
   #peerProcessToken = '';
   #isPingAnswered = true;
+  #pingedAtMs = performance.now();
   readonly #cancelTimeout: () => void;
   #pingTimer: NodeJS.Timeout | undefined;
 
@@ -387,7 +390,10 @@ export class OutboundLink {
 
   /** Sends payloads. Returns false if any were dropped because the peer is too slow. */
   send(payloads: readonly Payload[]): boolean {
-    return this.#connection.writer.send(payloads);
+    const withPing =
+      this.#isPingAnswered && performance.now() - this.#pingedAtMs >= PING_INTERVAL_MS;
+    if (withPing) this.#onPingSent();
+    return this.#connection.writer.send(payloads, withPing);
   }
 
   /** Flushes what was sent and closes the link, without calling `ended`. */
@@ -407,27 +413,36 @@ export class OutboundLink {
     this.#isUp = true;
     this.#peerProcessToken = hello.proof;
     this.#cancelTimeout();
-    this.#pingTimer = setInterval(() => this.#ping(), PING_INTERVAL_MS);
+    this.#pingTimer = setInterval(() => this.#ping(), PING_TIMEOUT_MS);
     events.up();
     return undefined;
   }
 
   #ping(): void {
     if (this.#isPingAnswered) {
-      this.#isPingAnswered = false;
+      this.#onPingSent();
       this.#connection.writer.sendControlFrame('ping');
       return;
     }
     // After a pause of this process, the pong may be waiting in the socket buffer, so let I/O run
     // first.
+    const pingedAtMs = this.#pingedAtMs;
     setImmediate(() => {
-      if (!this.#isPingAnswered) this.#connection.abort('ping timed out');
+      if (!this.#isPingAnswered && this.#pingedAtMs === pingedAtMs)
+        this.#connection.abort('ping timed out');
     });
+  }
+
+  #onPingSent(): void {
+    this.#isPingAnswered = false;
+    this.#pingedAtMs = performance.now();
+    this.#pingTimer?.refresh();
   }
 
   #onClosed(closeInfo: ConnectionCloseInfo): void {
     this.#cancelTimeout();
     clearInterval(this.#pingTimer);
+    this.#pingTimer = undefined;
     if (!this.#isClosed) this.#options.events.ended(closeInfo);
   }
 }

@@ -48,6 +48,7 @@ const GROUP_TITLES: Readonly<Record<string, string>> = {
 const DESCRIPTIONS: Texts = {
   expected: 'instances that should be UP; ',
   suspectTimeoutMs: 'how long a timed-out instance stays a suspect; ',
+  minDrainWaitMs: 'the shortest time that a draining server waits for its callers; ',
   failOpen: 'serve instances that fail their checks while too few are healthy; ',
   regions: 'regions that may receive the calls, in order of preference; ',
   regionMinimum: 'healthy instances that a region needs to be preferred; ',

@@ -17,7 +17,7 @@ const BACKOFF_MS = 300;
 /** Opens a client to a closed port and resolves with it once its first call has failed. */
 async function refusedClient(port: number): Promise<Client> {
   const options = { 'grpc.initial_reconnect_backoff_ms': BACKOFF_MS };
-  const client = openClient(`ipv4:127.0.0.1:${port}`, credentials.createInsecure(), options);
+  const client = openClient(`127.0.0.1:${port}`, credentials.createInsecure(), options);
   const bytes = (message: Buffer) => message;
   const code = await new Promise((resolve) => {
     client.makeUnaryRequest('/a/b', bytes, bytes, Buffer.of(), (error) => resolve(error?.code));
@@ -55,7 +55,7 @@ test('closing a gRPC client closes a connection whose TLS handshake gets no resp
   const server = await listen(0);
   const accepted = once(server, 'connection') as Promise<[Socket]>;
   const client = openClient(
-    `ipv4:127.0.0.1:${(server.address() as AddressInfo).port}`,
+    `127.0.0.1:${(server.address() as AddressInfo).port}`,
     credentials.createSsl(),
     // Node.js prints a warning if the TLS server name is an IP address.
     { 'grpc.ssl_target_name_override': 'localhost' },
@@ -73,7 +73,7 @@ test('closing a gRPC client aborts a connection attempt to an unresponsive host'
   const activeSockets = () =>
     process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap');
   const baselineSockets = activeSockets().length;
-  const client = openClient(`ipv4:127.0.0.1:${port}`, credentials.createInsecure());
+  const client = openClient(`127.0.0.1:${port}`, credentials.createInsecure());
   client.getChannel().getConnectivityState(true);
   await vi.waitFor(
     () => expect(activeSockets()).toHaveLength(baselineSockets + 1),

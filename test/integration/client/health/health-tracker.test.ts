@@ -185,9 +185,13 @@ describe('health state across list changes', () => {
       for (let i = 0; i < 200; i++) recordCall(health, 'i1', { atMs: 0 });
       for (let i = 0; i < 30; i++) health.begin('i0', i, 0);
       recordFailures(health, 'i0', { atMs: 0, times: 8 });
-      expect(getChangeTypes()).toEqual(['i0 ejected', 'i0 opened']);
-      health.setInstances([replacement, ...list.slice(1)], 100);
-      expect(getChangeTypes().slice(2)).toEqual(['i0 readmitted', 'i0 closed']);
+      recordFailures(health, 'i2', { atMs: 0, times: 8 });
+      expect(getChangeTypes()).toEqual(['i0 ejected', 'i2 opened']);
+      health.setInstances(
+        [replacement, list[1]!, makeReplacement(list[2]!), ...list.slice(3)],
+        100,
+      );
+      expect(getChangeTypes().slice(2)).toEqual(['i0 readmitted', 'i2 closed']);
       recordCall(health, 'i0', { atMs: 120 });
       for (let i = 0; i < 30; i++) health.end('i0', 'error', 150, 150);
       expect(health.getState('i0', 150)).toMatchObject({ breaker: 'CLOSED', ejectedForMs: 0 });
@@ -240,8 +244,10 @@ describe('reconfiguring the health tracker', () => {
     const breaker = { ...OPENS_AT_ONCE, consecutiveFailures: 5 };
     const options = { ejection: EJECTION_OPTIONS, breaker, serviceBreaker: breaker };
     const { health, getChangeTypes } = createHealthTracker(options, makeInstances(10));
+    for (let i = 0; i < 5; i++) health.begin('i1', i, 0);
     recordFailures(health, 'i0', { atMs: 0 });
-    expect(getChangeTypes()).toEqual(['service opened', 'i0 opened', 'i0 ejected']);
+    for (let i = 0; i < 5; i++) health.end('i1', 'error', 0, 0);
+    expect(getChangeTypes()).toEqual(['service opened', 'i0 ejected', 'i1 opened']);
     const allFeaturesOff = {
       ejection: undefined,
       breaker: undefined,
@@ -252,8 +258,8 @@ describe('reconfiguring the health tracker', () => {
     const initialVersion = health.version;
     health.reconfigure(allFeaturesOff, 1);
     expect(getChangeTypes().slice(3).sort()).toEqual([
-      'i0 closed',
       'i0 readmitted',
+      'i1 closed',
       'service closed',
     ]);
     expect([health.isUsable('i0'), health.nextDueMs()]).toEqual([true, Infinity]);
@@ -364,7 +370,12 @@ test('under random operations, ejections never exceed maxPercent and due work is
         for (const entry of list) {
           const { breaker, ejectedForMs } = health.getState(entry.id, nowMs);
           expect(health.isUsable(entry.id)).toBe(breaker !== 'OPEN' && ejectedForMs === 0);
-          expect(health.isHalfOpen(entry.id)).toBe(breaker === 'HALF_OPEN');
+          // The early probes of an ejection are not reported as a state of the breaker.
+          const isProbed =
+            breaker === 'HALF_OPEN' ||
+            healthChanges.findLast(({ id }) => id === entry.id)?.type === 'readmitted';
+          if (breaker === 'HALF_OPEN' || !isProbed)
+            expect(health.isHalfOpen(entry.id)).toBe(isProbed);
         }
       }
       for (const { id, atMs } of inFlight) health.end(id, 'cancelled', nowMs - atMs, nowMs);

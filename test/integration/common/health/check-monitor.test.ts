@@ -33,6 +33,8 @@ class FakeRegistration implements CheckSink {
     return { revision: 1 };
   }
 
+  onRecheck(): void {}
+
   end(): void {
     this.#abortController.abort();
   }
@@ -180,8 +182,20 @@ it('an instance with two checks is STARTING until both have passed, and DOWN whe
   statuses['/a'] = 500;
   await expect.poll(() => registration.reportedStates).toEqual(['UP', 'DOWN']);
   expect(Object.fromEntries(registration.checks)).toEqual({
-    c0: { id: 'c0', kind: 'http', status: 'critical', output: '500 Internal Server Error' },
-    c1: { id: 'c1', kind: 'http', status: 'warning', output: '429 Too Many Requests' },
+    c0: {
+      id: 'c0',
+      kind: 'http',
+      status: 'critical',
+      output: '500 Internal Server Error',
+      recheckRevision: 0,
+    },
+    c1: {
+      id: 'c1',
+      kind: 'http',
+      status: 'warning',
+      output: '429 Too Many Requests',
+      recheckRevision: 0,
+    },
   });
 });
 

@@ -63,6 +63,7 @@ class Member {
         this.memberReads++;
         return this.members;
       },
+      canRecheck: () => false,
       probe: (probe, _, signal) => this.#probe(probe, signal),
       report: async (_instance, { result, source }) =>
         void this.reports.push(source?.kind === 'provisional' ? source.kind : result),

@@ -2,7 +2,9 @@
  * Tests the catalog cache: a client that polls a service gets a consistent view at one revision
  * each time, and misses no change between two responses.
  */
+
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { DrainWaits } from '../../../../src/common/catalog/drain-wait.js';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../../src/common/model/access.js';
 import { asRevision } from '../../../../src/common/model/id-types.js';
@@ -42,7 +44,7 @@ const instanceIds = (set: { readonly instances: readonly { readonly id: string }
   set.instances.map(({ id }) => id);
 
 test('a blocking query returns on the next change of its service, and ignores other services', async () => {
-  const first = await cache.read('web', READER);
+  const first = await cache.read('web', READER, 'inspection');
   expect(first).toMatchObject({ instances: [], lastChangeRevision: 1 });
   const pending = cache.waitForChange('web', READER, {
     after: first.lastChangeRevision,
@@ -88,7 +90,7 @@ test('a blocking query is not woken when the member regains its leader and nothi
     ticker,
   });
   onTestFinished(() => localCache.close());
-  const { lastChangeRevision, revision } = await localCache.read('led', READER);
+  const { lastChangeRevision, revision } = await localCache.read('led', READER, 'inspection');
   let hasResolved = false;
   const pending = localCache.waitForChange('led', READER, {
     after: lastChangeRevision,
@@ -109,7 +111,7 @@ test('all instances of a revoked session disappear in a single blocking query re
   const server = connect(harness.address);
   for (const id of ['a', 'b', 'c'])
     await server.register('pool', { port: 1, address: '10.0.0.1' }, { id });
-  const all = await cache.read('pool', READER);
+  const all = await cache.read('pool', READER, 'inspection');
   expect(instanceIds(all)).toEqual(['a', 'b', 'c']);
   const next = cache.waitForChange('pool', READER, { after: all.lastChangeRevision, ...LONG_WAIT });
   const [session] = server.describe().sessions;
@@ -121,7 +123,7 @@ test('all instances of a revoked session disappear in a single blocking query re
 });
 
 test('a blocking query with an outdated or future index returns immediately', async () => {
-  const current = await cache.read('web', READER);
+  const current = await cache.read('web', READER, 'inspection');
   for (const after of [current.lastChangeRevision - 1, current.lastChangeRevision + 1_000_000])
     expect(await cache.waitForChange('web', READER, { after, ...LONG_WAIT })).toMatchObject({
       lastChangeRevision: current.lastChangeRevision,
@@ -130,7 +132,7 @@ test('a blocking query with an outdated or future index returns immediately', as
 });
 
 test('a blocking query returns the unchanged instances when it times out or is aborted', async () => {
-  const { lastChangeRevision } = await cache.read('web', READER);
+  const { lastChangeRevision } = await cache.read('web', READER, 'inspection');
   expect(
     await cache.waitForChange('web', READER, { after: lastChangeRevision, waitMs: 20 }),
   ).toMatchObject({
@@ -153,7 +155,7 @@ test('a service with 2,000 instances is loaded in chunks and includes changes ma
       for (const id of batch) t.create(`/services/large/${id}`, dataOf(id));
     });
   for (let from = 0; from < ids.length; from += 200) await create(ids.slice(from, from + 200));
-  const reading = cache.read('large', READER);
+  const reading = cache.read('large', READER, 'inspection');
   const writes = [create(['late']), client.delete('/services/large/i0')];
   await Promise.all([reading, ...writes]);
   const expected = [...ids.slice(1), 'late'];
@@ -167,14 +169,16 @@ test('a service with 2,000 instances is loaded in chunks and includes changes ma
 });
 
 test('reading a service with an invalid name fails with INVALID_ARGUMENT', async () => {
-  await expect(cache.read('a/b', READER)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  await expect(cache.read('a/b', READER, 'inspection')).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+  });
 });
 
 test('a read of the whole catalog returns all services at one revision, and its blocking query returns on any change', async () => {
   const server = connect(harness.address);
   for (const service of ['all-a', 'all-b'])
     await server.register(service, { port: 1, address: '10.0.0.1' }, { id: 'x' });
-  const first = await cache.readAll(READER);
+  const first = await cache.readAll(READER, 'inspection');
   expect([...first.services.keys()].filter((name) => name.startsWith('all-'))).toEqual([
     'all-a',
     'all-b',
@@ -200,15 +204,11 @@ test('a read of the whole catalog returns all services at one revision, and its 
  */
 test('the polling interval is measured per client, even when several clients poll alternately', async () => {
   const { service } = harness.member;
-  const pollIntervals: number[] = [];
   let nowMs = 0;
-  const readers = {
-    recordPoll: (_root: string, _service: string, ms: number) => pollIntervals.push(ms),
-    waitMs: () => 0,
-  };
+  const drainWaits = new DrainWaits({ nowMs: () => nowMs }, () => ({}));
   const instrumented = new Proxy(service, {
     get: (target, name) => {
-      if (name === 'readers') return readers;
+      if (name === 'drainWaits') return drainWaits;
       const value = Reflect.get(target, name, target);
       return typeof value === 'function' ? value.bind(target) : value;
     },
@@ -222,19 +222,23 @@ test('the polling interval is measured per client, even when several clients pol
     ticker,
   });
   for (let i = 0; i < 4; i++) {
-    await localCache.read('web', { identities: [`ip:10.0.0.${i % 2}`] });
+    await localCache.read(
+      'web',
+      { identities: [`ip:10.0.0.${i % 2}`] },
+      { type: 'poll', protocol: 'REST' },
+    );
     nowMs += 5_000;
   }
-  expect(pollIntervals).toEqual([10_000, 10_000]);
+  expect(drainWaits.get('/', 'web').waitMs).toBe(10_000);
   // The member's own catalog reads must not count as client polls. Otherwise, the reads made for
   // each Consul API heartbeat would lengthen the shutdown delay of every instance to that heartbeat
   // interval.
   for (let i = 0; i < 3; i++) {
-    await localCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
+    await localCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] }, 'inspection');
     nowMs += 5_000;
   }
   localCache.close();
-  expect(pollIntervals).toHaveLength(2);
+  expect(drainWaits.get('/', 'other').waitMs).toBe(250);
 });
 
 test('a read of the whole catalog omits an instance whose ACL hides it from the client', async () => {
@@ -244,7 +248,9 @@ test('a read of the whole catalog omits an instance whose ACL hides it from the 
   await client.setAcl('/services/listed/hidden', owner);
   await client.register('listed', { port: 1, address: '10.0.0.1' }, { id: 'later' });
   const seenBy = async (...identities: string[]) =>
-    instanceIds({ instances: (await cache.readAll({ identities })).services.get('listed')! });
+    instanceIds({
+      instances: (await cache.readAll({ identities }, 'inspection')).services.get('listed')!,
+    });
   expect(await seenBy('ip:127.0.0.1')).toEqual(['open', 'later']);
   expect(await seenBy('digest:ann:x')).toEqual(['open', 'hidden', 'later']);
 });
@@ -253,8 +259,8 @@ test('cached lists omit an instance as soon as an ACL hides it, without another 
   for (const id of ['open', 'hidden'])
     await client.register('cached', { port: 1, address: '10.0.0.1' }, { id });
   const readLists = async () => [
-    instanceIds({ instances: (await cache.readAll(READER)).services.get('cached')! }),
-    instanceIds(await cache.read('cached', READER)),
+    instanceIds({ instances: (await cache.readAll(READER, 'inspection')).services.get('cached')! }),
+    instanceIds(await cache.read('cached', READER, 'inspection')),
   ];
   expect(await readLists()).toEqual(Array(2).fill(['open', 'hidden']));
   await client.setAcl('/services/cached/hidden', [
@@ -276,12 +282,14 @@ test('the catalog-wide index is the same in a newly created cache as in a long-r
   };
   const readIndexFromNewCache = async () => {
     const other = new CatalogCache({ ...deps, ticker: new SharedTicker(systemTime) });
-    const { lastChangeRevision } = await other.readAll(READER);
+    const { lastChangeRevision } = await other.readAll(READER, 'inspection');
     other.close();
     return lastChangeRevision;
   };
   const expectSameIndex = async () =>
-    expect(await readIndexFromNewCache()).toBe((await cache.readAll(READER)).lastChangeRevision);
+    expect(await readIndexFromNewCache()).toBe(
+      (await cache.readAll(READER, 'inspection')).lastChangeRevision,
+    );
   const server = await client.register('counted', { port: 1, address: '10.0.0.1' }, { id: 'a' });
   await expectSameIndex();
   await client.put('/elsewhere', 'x');
@@ -321,7 +329,11 @@ test('reads of unknown services keep a bounded number of watches, and evict no b
   onTestFinished(() => localCache.close());
   const blocking = localCache.waitForChange('future', READER, { after: 1, ...LONG_WAIT });
   for (let i = 0; i < 2 * CATALOG_CACHE_EMPTY_SERVICES_MAX; i++)
-    await localCache.read(await localCache.resolveServiceName(`unknown-${i}`, READER), READER);
+    await localCache.read(
+      await localCache.resolveServiceName(`unknown-${i}`, READER),
+      READER,
+      'inspection',
+    );
   await new Promise(setImmediate);
   // Two watches exist besides those of the empty services: one for the blocking query and one for
   // the list of all services.

@@ -67,15 +67,15 @@ test('unused views make room, so a client can read more than the budget in turn'
   const { cache, register } = await start({ views: 4 * TAG_BYTES });
   for (let port = 1; port <= 8; port++) await register(`s${port}`, port);
   for (let i = 0; i < 16; i++)
-    expect((await cache.read(`s${1 + (i % 8)}`, HEAVY)).instances).toHaveLength(1);
+    expect((await cache.read(`s${1 + (i % 8)}`, HEAVY, 'inspection')).instances).toHaveLength(1);
 });
 
 test('a service that does not fit is rejected, and the others and the catalog are served', async () => {
   const { cache, register, watch } = await start({ views: 5 * TAG_BYTES });
   for (let port = 1; port <= 8; port++) await register(port === 1 ? 'small' : 'large', port);
   const view = await watch('small', LIGHT);
-  await expect(cache.read('large', HEAVY)).rejects.toEqual(OVERLOADED);
-  expect((await cache.readAll(HEAVY)).services.get('large')).toHaveLength(7);
+  await expect(cache.read('large', HEAVY, 'inspection')).rejects.toEqual(OVERLOADED);
+  expect((await cache.readAll(HEAVY, 'inspection')).services.get('large')).toHaveLength(7);
   expect(view.getState().instances).toHaveLength(1);
 });
 

@@ -1,7 +1,7 @@
 /** Tests when a blocking query on the whole catalog returns. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { CatalogCache } from '../../../../src/protocols/api/cache/catalog-cache.js';
+import { DrainWaits } from '../../../../src/common/catalog/drain-wait.js';
 import { createCatalogThrottle } from '../../../../src/protocols/consul/catalog-queries.js';
 import { waitForNewResponse } from '../../../../src/protocols/http-common/blocking-query.js';
 import { ResponseBody } from '../../../../src/protocols/http-common/response-body.js';
@@ -17,10 +17,9 @@ test('the list of services ignores a further instance, and returns for a new ser
     member.put('agent/service/register', { Name, ID, Port: 80 });
   await register('web', 'a');
   const index = (await member.request('/v1/catalog/services')).headers.get('x-consul-index');
-  const recordDelay = vi.spyOn(CatalogCache.prototype, 'recordDelay');
-  onTestFinished(() => recordDelay.mockRestore());
+  using record = vi.spyOn(DrainWaits.prototype, 'merge');
   const response = member.request(`/v1/catalog/services?index=${index}`);
-  await expect.poll(() => recordDelay.mock.calls[0]?.[1]).toBe(1_000);
+  await expect.poll(() => record.mock.calls[0]?.[0].lagMs).toBe(1_000);
   await register('web', 'b');
   await time.advance(3_000);
   await register('db', 'c');

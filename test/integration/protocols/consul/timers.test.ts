@@ -5,6 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SUSPECT_TIMEOUT_MS_DEFAULT } from '../../../../src/common/model/limits.js';
+import { disableSuspects } from '../../../support/client/disable-suspects.js';
 import { send, startMembers } from '../../../support/protocols/all-protocols.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../../support/runner/timeouts.js';
@@ -24,6 +25,7 @@ async function start() {
 
 test('an instance with a TTL check expires unless the check is passed in time', async () => {
   const { time, consul, register } = await start();
+  await disableSuspects(consul.harness.address, 'web');
   const passing = async () => {
     const { body } = await consul.request('/v1/health/service/web?passing');
     return body.map((entry: { Service: { ID: string } }) => entry.Service.ID).sort();

@@ -40,7 +40,9 @@ test('a Eureka lease expires after its duration unless it is renewed', async () 
   expect(await renew('abandoned')).toBe(404);
 
   await time.advance(25_000);
-  expect(await listInstanceIds()).toEqual([]);
+  expect(await renew('renewed')).toBe(404);
+  // Without a healthy instance, both are the last resort.
+  expect(await listInstanceIds()).toEqual(['abandoned', 'renewed']);
 });
 
 test('a lease that exceeds the longest session lasts without a heartbeat, and then expires', async () => {

@@ -1,7 +1,11 @@
 /** Tests Eureka's status override, and concurrent requests for one instance. */
 import { expect, test } from 'vitest';
 import { startMembers } from '../../../support/protocols/all-protocols.js';
-import { EurekaApi, startEurekaMember } from '../../../support/protocols/eureka.js';
+import {
+  EurekaApi,
+  type InstanceInfo,
+  startEurekaMember,
+} from '../../../support/protocols/eureka.js';
 
 const TAKE_OUT = 'PUT /apps/WEB/a/status?value=OUT_OF_SERVICE';
 
@@ -9,6 +13,39 @@ async function getStatuses(eureka: EurekaApi) {
   const { status, overriddenStatus } = await eureka.getInstance();
   return [status, overriddenStatus];
 }
+
+/** Returns the IDs in the lookups of one application and of its VIP address, which must agree. */
+async function lookUp(eureka: EurekaApi): Promise<string[]> {
+  const { application } = JSON.parse((await eureka.send('GET /apps/WEB')).text);
+  expect((await eureka.list('/vips/web')).instances).toEqual(application.instance);
+  return application.instance.map(({ instanceId }: InstanceInfo) => instanceId);
+}
+
+test('a lookup lists an instance without traffic only if its status was set through Eureka', async () => {
+  const { eureka, client } = await startEurekaMember();
+  await eureka.register();
+  await eureka.send(TAKE_OUT);
+  await eureka.register({ instanceId: 'starting', port: 81, status: 'STARTING' });
+  await eureka.register({ instanceId: 'drained', port: 82 });
+  await client.admin.drain('web', 'drained', { force: true });
+  for (const [i, state] of (['UP', 'STARTING', 'DRAINING', 'DOWN'] as const).entries())
+    await client.register('web', { address: '10.0.0.2', port: 80 + i }, { id: state, state });
+  await expect.poll(async () => (await eureka.list('/apps')).instances).toHaveLength(7);
+  expect(await lookUp(eureka)).toEqual(['a', 'starting', 'UP']);
+  for (const path of ['/apps/WEB/drained', '/instances/DRAINING'])
+    expect(await eureka.getInstance(path)).toMatchObject({ status: 'OUT_OF_SERVICE' });
+});
+
+test('the lookup of an application whose instances are all drained succeeds, and lists none', async () => {
+  const { eureka, client, address } = await startEurekaMember();
+  await eureka.register();
+  await client.admin.drain('web', 'a', { force: true });
+  await expect.poll(() => lookUp(eureka)).toEqual([]);
+  const xml = await (await fetch(`http://${address}/eureka/apps/WEB`)).text();
+  expect(xml).toBe('<application><name>WEB</name></application>');
+  await client.admin.undrain('web', 'a');
+  await expect.poll(() => lookUp(eureka)).toEqual(['a']);
+});
 
 test('an override outlasts new registrations until it is deleted', async () => {
   const { eureka, client } = await startEurekaMember();

@@ -5,6 +5,7 @@
 import { Client, credentials } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../../src/common/rpc/service-definitions.js';
+import { disableSuspects } from '../../../support/client/disable-suspects.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { callOn } from '../../../support/protocols/grpc/harness.js';
 import {
@@ -20,6 +21,7 @@ const { cluster, callers, call, waitForDeparture } = useTtlCluster();
 describe('a renewed TTL registration', () => {
   test('a TTL registration can be renewed through any member, and expires when renewals stop', async () => {
     const request = { ...WEB, service: 'lasting' };
+    await disableSuspects(cluster().endpoints[0]!, request.service);
     const { instance, renewAfterMs } = await call(Catalog.RegisterTtl, request);
     expect(renewAfterMs).toBe(Math.floor(TTL_MS / 3));
     for (let i = 0; i < 2 * callers.length; i++) {
@@ -56,6 +58,7 @@ describe('a renewed TTL registration', () => {
 
   test('renewing a TTL registration with a shorter TTL applies the new TTL', async () => {
     const request = { ...LONG_TTL_WEB, service: 'patient' };
+    await disableSuspects(cluster().endpoints[0]!, request.service);
     await call(Catalog.RegisterTtl, request);
     await call(Catalog.RegisterTtl, { ...request, ttlMs: TTL_MS });
     expect(await waitForDeparture('patient')).toMatchObject({ reason: 'expired' });

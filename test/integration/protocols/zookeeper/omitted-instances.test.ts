@@ -18,7 +18,10 @@ import {
   OK,
 } from '../../../../src/protocols/zookeeper/jute/error-codes.js';
 import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
-import { QUEUED_OMISSIONS_MAX } from '../../../../src/protocols/zookeeper/limits.js';
+import {
+  DELETION_DELAY_MS_MAX,
+  QUEUED_OMISSIONS_MAX,
+} from '../../../../src/protocols/zookeeper/limits.js';
 import { startZooKeeperServer } from '../../../../src/protocols/zookeeper/server.js';
 import { writeRelease } from '../../../support/builders/release.js';
 import { connect } from '../../../support/client/connect.js';
@@ -185,9 +188,11 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
     await server.do(...createInstance(`${parent}/d`, { tags: { version: '8' } }));
     await writeRelease(client, 'private', { split });
     expect(await listNames(await connectZooKeeper(), parent)).toEqual(['d']);
-    expect((await takeEvents(other)).filter((event) => event.startsWith('deleted'))).toEqual([
-      `deleted ${parent}/a`,
-    ]);
+    const events = [
+      ...(await send(other, get(`${parent}/d`))).events,
+      ...(await takeEvents(other)),
+    ];
+    expect(events.filter((event) => event.startsWith('deleted'))).toEqual([`deleted ${parent}/a`]);
   });
 
   test('a server that restarts under the ID of a drained instance finds its old node, and stays drained', async () => {
@@ -291,6 +296,54 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
     expect([isConnected(), changes > QUEUED_OMISSIONS_MAX]).toEqual([false, true]);
   });
 
+  /** Registers `old` and the idle `new`, and returns the function that gives `new` a share. */
+  async function prepareSwitch(service: string) {
+    for (const id of ['old', 'new'])
+      await client.register(service, { ...nextTarget(), tags: { v: id } }, { id, static: true });
+    const split = { tag: 'v', value: 'new', oldValues: ['old'], seed: 's' };
+    const setWeight = (weight: number) =>
+      writeRelease(client, service, { split: { ...split, weight } });
+    await setWeight(0);
+    const parent = `/services/${service}`;
+    return { parent, oldPath: `${parent}/old`, newPath: `${parent}/new`, setWeight };
+  }
+
+  test('at a switch, a cache with one-shot watches loses the old instance only when it has read the new one', async () => {
+    const { parent, oldPath, newPath, setWeight } = await prepareSwitch('one-shot');
+    const [cache, single] = [await connectZooKeeper(), await connectZooKeeper()];
+    await cache.pipeline([children(parent, true), get(oldPath, true)]);
+    await single.do(...get(oldPath, true));
+    await setWeight(100);
+    expect(await takeEvents(single)).toEqual([`deleted ${oldPath}`]);
+    expect(await list(cache, parent, true)).toMatchObject({
+      names: ['new'],
+      events: [`childrenChanged ${parent}`],
+    });
+    expect(await send(cache, get(oldPath, true))).toMatchObject({ code: OK, events: [] });
+    expect(await send(cache, get(newPath, true))).toMatchObject({ code: OK, events: [] });
+    expect(await cache.event()).toBe(`deleted ${oldPath}`);
+  });
+
+  test('a deferred deletion precedes the return of its node, and arrives even if the client reads nothing', async () => {
+    const { parent, oldPath, newPath, setWeight } = await prepareSwitch('deferred');
+    const [recursive, oneShot] = [await connectZooKeeper(), await connectZooKeeper()];
+    await recursive.do(...addWatch(parent, true));
+    await oneShot.pipeline([children(parent, true), get(oldPath, true)]);
+    const takeInstanceEvents = async () =>
+      (await takeEvents(recursive)).filter((event) => !event.endsWith(parent));
+    await setWeight(100);
+    expect(await takeInstanceEvents()).toEqual([`created ${newPath}`]);
+    expect(await takeEvents(oneShot)).toEqual([`childrenChanged ${parent}`]);
+    await setWeight(0);
+    expect(await takeInstanceEvents()).toEqual([`deleted ${oldPath}`, `created ${oldPath}`]);
+    expect(await list(oneShot, parent)).toMatchObject({
+      names: ['old'],
+      events: [`deleted ${oldPath}`],
+    });
+    await harness.time.advance(DELETION_DELAY_MS_MAX);
+    expect(await recursive.event()).toBe(`deleted ${newPath}`);
+  });
+
   const id = fc.constantFrom('a', 'b', 'c', 'd');
   const step = fc.oneof(
     {
@@ -345,6 +398,28 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
     return events;
   }
 
+  /**
+   * Updates a cache as Curator does: it drops a node at its event, and adds one when it has read it.
+   * Returns whether a deletion has emptied the cache.
+   */
+  async function followEvents(zkClient: ZooKeeperWireClient, parent: string, cached: Set<string>) {
+    const unread: string[] = [];
+    let hadGap = false;
+    for (let isDone = false; !isDone; ) {
+      const id = unread.shift();
+      const { code, events } = await send(zkClient, id ? get(`${parent}/${id}`) : undefined);
+      for (const [type, path] of events.map((event) => event.split(' '))) {
+        if (!path!.startsWith(`${parent}/`)) continue;
+        const changedId = path!.slice(parent.length + 1);
+        if (type !== 'deleted') unread.push(changedId);
+        else if (cached.delete(changedId) && cached.size === 0) hadGap = true;
+      }
+      if (id && code === OK) cached.add(id);
+      isDone = id === undefined && unread.length === 0;
+    }
+    return hadGap;
+  }
+
   test('after any change, lists and watches hold exactly the instances that receive traffic', async () => {
     const [lister, recursive] = [await connectZooKeeper(), await connectZooKeeper()];
     await recursive.do(...addWatch('/services', true));
@@ -361,9 +436,10 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
         const expected = traffic
           .filter(({ receivesTraffic }) => receivesTraffic)
           .map(({ id }) => id);
-        for (const [type, path] of (await takeEvents(recursive)).map((event) => event.split(' ')))
-          if (path!.startsWith(`${parent}/`))
-            cached[type === 'deleted' ? 'delete' : 'add'](path!.slice(parent.length + 1));
+        const isGapPossible =
+          expected.length === 0 || ('action' in step && step.action === 'close');
+        const hadGap = await followEvents(recursive, parent, cached);
+        expect(hadGap && !isGapPossible, 'the cache was empty in between').toBe(false);
         const current = await list(lister, parent, true);
         expect([current.names, [...cached].sort()]).toEqual([expected, expected]);
         if (`${current.names}` !== `${previous.names}`) {

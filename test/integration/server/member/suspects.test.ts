@@ -164,8 +164,9 @@ describe('instances that time out', () => {
   it.each([
     { ids: 'abcdef', silent: 3, list: 'def' },
     { ids: 'abcdefghij', silent: 9, list: 'j' },
-    { ids: 'a', silent: 1, list: '' },
-    { ids: 'ab', silent: 2, list: '' },
+    { ids: 'a', silent: 1, list: 'a?' },
+    { ids: 'ab', silent: 1, list: 'b' },
+    { ids: 'ab', silent: 2, list: 'a?b?' },
     { ids: 'abc', silent: 3, list: 'a?b?c?' },
   ])(
     'the instance list is $list after $silent of the instances $ids time out',
@@ -190,38 +191,51 @@ describe('instances that time out', () => {
     expect(fleet.list()).toBe('a?b?c?');
   });
 
-  it('timed-out instances are not kept listed when their timeouts are spread over more than a minute', () => {
+  it('the time between the timeouts does not matter if no instance is healthy', () => {
     const fleet = new Fleet();
     const servers = fleet.start('web', 'abc');
     fleet.stopHeartbeats(servers.slice(0, 1), 65_000);
     fleet.stopHeartbeats(servers.slice(1));
-    expect(fleet.list()).toBe('');
+    expect(fleet.list()).toBe('a?b?c?');
   });
 
-  it('when all instances have timed out, one that timed out long before the others is not kept listed', () => {
+  it.each(['a', 'ab'])('the list of the small service %s never shrinks in a partition', (ids) => {
     const fleet = new Fleet();
-    const servers = fleet.start('web', 'abcd');
-    fleet.stopHeartbeats(servers.slice(0, 1), 65_000);
-    fleet.stopHeartbeats(servers.slice(1));
-    expect(fleet.list()).toBe('b?c?d?');
+    const servers = fleet.start('web', ids);
+    fleet.advance(1_000);
+    fleet.stopHeartbeats(servers, 10_000);
+    expect(fleet.takeSizes()).toEqual([ids.length]);
   });
 
-  it('timeouts are counted separately for each service and namespace', () => {
+  it('a healthy instance rules out only the suspects of its own service and namespace', () => {
     const fleet = new Fleet();
     fleet.writeAsOperator({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
-    const staging = fleet.start('web', 'abcdef', { namespace: 'staging' });
-    fleet.stopHeartbeats([...fleet.start('web', 'ab'), ...fleet.start('api', 'a'), ...staging]);
+    const staging = fleet.start('web', 'c', { namespace: 'staging' });
+    fleet.stopHeartbeats([fleet.start('web', 'ab')[0]!, ...fleet.start('api', 'a'), ...staging]);
     const lists = ['web', 'api', `${toNamespaceRoot('staging')}/web`].map((name) =>
       fleet.list(name),
     );
-    expect(lists).toEqual(['', '', 'a?b?c?d?e?f?']);
+    expect(lists).toEqual(['b', 'a?', 'c?']);
   });
 
-  it('repeated timeouts of one instance ID count as a single timeout and do not trigger self-preservation', () => {
-    const fleet = new Fleet();
-    for (let i = 0; i < 4; i++) fleet.stopHeartbeats(fleet.start('web', 'x'));
-    expect(fleet.list()).toBe('');
-  });
+  it.each([
+    { ids: 'a', gapMs: 0, list: 'x' },
+    { ids: 'ab', gapMs: 0, list: 'x' },
+    { ids: 'abc', gapMs: 65_000, list: 'x' },
+    { ids: 'abc', gapMs: 0, list: 'a?b?c?x' },
+  ])(
+    'beside the healthy idle version x, the list is $list after $ids time out $gapMs ms apart',
+    ({ ids, gapMs, list }) => {
+      const fleet = new Fleet();
+      const [first, ...others] = fleet.start('web', ids);
+      fleet.start('web', 'x', NEW_VERSION);
+      fleet.split(0);
+      fleet.stopHeartbeats([first!], gapMs);
+      fleet.stopHeartbeats(others);
+      expect(fleet.list()).toBe(list);
+      expect([...fleet.lists].some((it) => it.includes('?'))).toBe(list.includes('?'));
+    },
+  );
 
   it('timed-out instances are not kept listed while the service has a static instance', () => {
     const fleet = new Fleet();

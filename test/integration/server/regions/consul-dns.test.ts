@@ -2,9 +2,9 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
+import { IMPORT_DELAY_MS } from '../../../../src/common/catalog/drain-wait.js';
 import { DRAIN_WAIT_MS_MIN } from '../../../../src/common/model/limits.js';
 import { REGION_EXPIRY_MS, REGION_STALE_MS } from '../../../../src/common/model/regions.js';
-import { IMPORT_DELAY_MS } from '../../../../src/server/regions/remote-region.js';
 import {
   createLookups,
   openLookups,
@@ -45,7 +45,7 @@ describe.each(SERVERS)('Consul on %s', (server) => {
     async (path) => {
       const { east, west } = await startTwins();
       const { consul } = await openLookups(east, server);
-      const getWaitMs = () => west.member.service.readers.waitMs('/', 'web');
+      const getWaitMs = () => west.member.service.drainWaits.get('/', 'web').waitMs;
       const pollOnce = async (dc: string) => {
         expect((await consul(`${path}?dc=${dc}`)).status).toBe(200);
         // The agent measures the interval in real time.

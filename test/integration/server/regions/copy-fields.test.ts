@@ -106,7 +106,7 @@ function omitOwnFields(value: unknown): unknown {
 async function readAll(region: TestRegion, zookeeper: ZooKeeperWireClient, dc: string) {
   const { instances } = await region.client.instances('web');
   const { consul } = createLookups(region.listeners);
-  const entries = (await consul(`health/service/web?dc=${dc}`)).body;
+  const entries = (await consul(`health/service/web?dc=${dc}&wait=120000ms`)).body;
   const eureka = await new EurekaApi(region.listeners.eureka).list('/apps');
   const views: Record<number, Record<string, unknown>> = {};
   for (const instance of instances) {

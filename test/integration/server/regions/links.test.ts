@@ -1,15 +1,17 @@
 /** Links to regions that are cut off, restored, rebuilt, or send bad input. */
+
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { IMPORT_DELAY_MS } from '../../../../src/common/catalog/drain-wait.js';
 import {
   DRAIN_WAIT_MS_MIN,
   RESTORED_SESSION_MS,
   SESSION_TIMEOUT_MS_DEFAULT,
 } from '../../../../src/common/model/limits.js';
-import { REGION_EXPIRY_MS, REMOTE_POLL_SUFFIX } from '../../../../src/common/model/regions.js';
+import { REGION_EXPIRY_MS } from '../../../../src/common/model/regions.js';
 import { SERVICE_COPIES_MAX } from '../../../../src/server/regions/limits.js';
-import { IMPORT_DELAY_MS } from '../../../../src/server/regions/remote-region.js';
+import { createLag } from '../../../support/builders/lag.js';
 import { connect } from '../../../support/client/connect.js';
 import { poll, startPair, TestRegion } from '../../../support/regions/region.js';
 import { getTargets } from '../../../support/regions/targets.js';
@@ -240,8 +242,8 @@ const WATCHER_WAIT_MS = DRAIN_WAIT_MS_MIN + IMPORT_DELAY_MS;
 
 test('a server that drains in west waits for the polling clients of a failed-over east', async () => {
   const { east, west } = await startPair();
-  const getDrainWaitMs = () => west.member.service.readers.waitMs('/', 'web');
-  east.member.service.readers.recordPoll('/', 'web', 5_000);
+  const getDrainWaitMs = () => west.member.service.drainWaits.get('/', 'web').waitMs;
+  east.member.service.drainWaits.merge(createLag());
   await east.time.advance(2_000);
   expect(getDrainWaitMs()).toBeLessThan(5_000);
   await east.remove('web', 'e1');
@@ -250,19 +252,21 @@ test('a server that drains in west waits for the polling clients of a failed-ove
 
 test('a server that drains in west waits for the watchers of east without a failover', async () => {
   const { west } = await startPair();
-  await poll(() => west.member.service.readers.waitMs('/', 'web')).toBe(WATCHER_WAIT_MS);
+  await poll(() => west.member.service.drainWaits.get('/', 'web').waitMs).toBe(WATCHER_WAIT_MS);
 });
 
 test('links in both directions do not report a drain wait back', async () => {
   const { east, west } = await startPair();
   await west.link(east);
-  const getDrainWaitMs = ({ member }: TestRegion) => member.service.readers.waitMs('/', 'web');
+  const getDrainWaitMs = ({ member }: TestRegion) =>
+    member.service.drainWaits.get('/', 'web').waitMs;
   await poll(() => getDrainWaitMs(east)).toBe(WATCHER_WAIT_MS);
-  east.member.service.readers.recordPoll('/', `web${REMOTE_POLL_SUFFIX}`, 5_000);
+  east.member.service.drainWaits.merge(createLag({ scope: 'named' }));
   await poll(() => getDrainWaitMs(west)).toBeGreaterThan(5_000);
   for (let i = 0; i < 3; i++)
     await Promise.all([east, west].map(({ time }) => time.advance(2_000)));
-  expect(getDrainWaitMs(east)).toBe(WATCHER_WAIT_MS);
+  // East waits for its own reader, and not for the delays of both links as well.
+  expect(getDrainWaitMs(east)).toBe(5_000);
 });
 
 test("a test region accepts a write however far its clock has skipped ahead of its client's", async () => {

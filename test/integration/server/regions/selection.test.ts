@@ -191,3 +191,36 @@ test('a lookup of an unknown region or of a service that is not imported fails',
     await expect(east.set(service, { regions: `east,${region}` })).rejects.toThrow(message);
   }
 });
+
+test.each([
+  { local: 1, remote: 'current', targets: ['@west:w1'] },
+  { local: 1, remote: 'stale', targets: ['@west:w1'] },
+  { local: 3, remote: 'stale', targets: ['e0', 'e1', 'e2'] },
+  { local: 1, remote: 'empty', targets: ['e0'] },
+])(
+  'after $local local timeouts beside a region that is $remote, $targets get the calls',
+  async ({ local, remote, targets }) => {
+    const { east, west, wan } = await startPair([], remote === 'empty' ? [] : ['w1']);
+    if (remote === 'stale') {
+      wan.cut();
+      await east.advanceUntilStale(west);
+    }
+    for (let i = 0; i < local; i++) {
+      const response = await fetch(`http://${east.listeners.consul}/v1/agent/service/register`, {
+        method: 'PUT',
+        body: JSON.stringify({
+          Name: 'web',
+          ID: `e${i}`,
+          Port: 8_000 + i,
+          Check: { TTL: '5s', Status: 'passing' },
+        }),
+      });
+      expect(response.status).toBe(200);
+    }
+    await east.time.advance(6_000);
+    await poll(() => east.client.admin.suspects('web')).toHaveLength(local);
+    await east.time.advance(6_000);
+    const web = await east.client.discover('web').ready({ min: 0 });
+    await poll(() => getTargets(web).map((id) => id.replace(/^(e\d).*/, '$1'))).toEqual(targets);
+  },
+);

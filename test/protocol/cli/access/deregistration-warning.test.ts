@@ -34,11 +34,13 @@ test('an access rule change lists the instances it would deregister, and needs -
   `);
   await runMode(ann, 'enforce', { force: true, allowUnauthenticatedPeers: true });
   await expect.poll(async () => (await ann.instances('db')).instances.length).toBe(0);
+  expect(stderr.mock.calls.join('')).toMatch(
+    /db: 1 of 1.*db: 1 of 1.*token ann \(admin\), set by/s,
+  );
+  stderr.mockClear();
   await revokeToken(ann, 'old', {});
   expect(stderr.mock.calls.join('')).toMatchInlineSnapshot(`
-    "db: 1 of 1 instances would be deregistered
-    db: 1 of 1 instances would be deregistered
-    web: 1 of 4 instances would be deregistered
+    "web: 1 of 4 instances would be deregistered
     "
   `);
   await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(3);

@@ -74,7 +74,7 @@ async function subscribe(service: string, known?: ServiceState, cache = createCa
 
 const register = (service: string, id: string) =>
   client.register(service, { address: '10.0.0.1', port: id.charCodeAt(0) }, { id, static: true });
-const read = (service: string) => createCache().read(service, READER);
+const read = (service: string) => createCache().read(service, READER, 'inspection');
 
 test.each<[string, (service: string) => Promise<unknown>]>([
   ['undrain', (service) => client.admin.undrain(service, 'a')],
@@ -86,12 +86,12 @@ test.each<[string, (service: string) => Promise<unknown>]>([
   await client.admin.drain(service, 'a', { force: true });
   await register(service, 'b');
   const before = await read(service);
-  const catalogBefore = await createCache().readAll(READER);
+  const catalogBefore = await createCache().readAll(READER, 'inspection');
   await change(service);
   const after = await read(service);
   expect(describe(after.instances)).not.toEqual(describe(before.instances));
   expect(after.lastChangeRevision).toBeGreaterThan(before.lastChangeRevision);
-  const catalogAfter = await createCache().readAll(READER);
+  const catalogAfter = await createCache().readAll(READER, 'inspection');
   expect(catalogAfter.lastChangeRevision).toBeGreaterThan(catalogBefore.lastChangeRevision);
   expect((await subscribe(service, before)).list()).toEqual(describe(after.instances));
 });

@@ -116,14 +116,15 @@ test('a blocking query on the Consul service list returns on any catalog change'
 
 test('the passing and tag filters, and case-insensitive service names, work as in Consul', async () => {
   await registerInstance('chosen', 'up', { tags: { version: '2' } });
-  await registerInstance('chosen', 'drains', { state: 'DRAINING', tags: { version: '2', b: '' } });
+  const warning = await registerInstance('chosen', 'warns', { tags: { version: '2', b: '' } });
+  await warning.reportCheck({ id: 'disk', status: 'warning' });
   const queryIds = async (query: string) =>
     serviceIds(await consul.request(`/v1/health/service/${query}`));
-  expect(await queryIds('chosen?passing=false')).toEqual(['up', 'drains']);
+  expect(await queryIds('chosen?passing=false')).toEqual(['up', 'warns']);
   for (const passing of ['passing', 'passing=1', 'passing=true'])
     expect(await queryIds(`chosen?${passing}`)).toEqual(['up']);
-  expect(await queryIds('chosen?tag=version=2&tag=B')).toEqual(['drains']);
-  expect(await queryIds('CHOSEN')).toEqual(['up', 'drains']);
+  expect(await queryIds('chosen?tag=version=2&tag=B')).toEqual(['warns']);
+  expect(await queryIds('CHOSEN')).toEqual(['up', 'warns']);
 });
 
 test.each([

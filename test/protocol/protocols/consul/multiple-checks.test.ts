@@ -1,5 +1,6 @@
 /** Tests that an instance with several Consul checks is passing only while all of them pass. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { disableSuspects } from '../../../support/client/disable-suspects.js';
 import { checkStatus, runChecksUntil, serve } from '../../../support/protocols/consul/checks.js';
 import { ConsulHarness } from '../../../support/protocols/consul/harness.js';
 import { FastForwardClock } from '../../../support/time/fast-forward-clock.js';
@@ -86,6 +87,7 @@ test.each(EITHER_ORDER)(
 );
 
 test('an expired instance with two TTL checks is critical until both pass again', async () => {
+  await disableSuspects(consul.harness.address, 'expired');
   await register('expired', ttlChecks(undefined, '40s'));
   await time.advance(42_000);
   expect(await getStatus('expired')).toBe('critical');
@@ -96,6 +98,7 @@ test('an expired instance with two TTL checks is critical until both pass again'
 });
 
 test('each TTL check has its own TTL', async () => {
+  await disableSuspects(consul.harness.address, 'own-ttl');
   await register(
     'own-ttl',
     ['30s', '10m'].map((TTL) => ({ TTL, Status: 'passing' })),

@@ -114,11 +114,12 @@ test('a node with a host name never has the address of the client that registere
 });
 
 test('node queries do not make drains wait, as polls of the catalog do', async () => {
-  using recordPoll = vi.spyOn(harness.member.service.readers, 'recordPoll');
+  using record = vi.spyOn(harness.member.service.drainWaits, 'record');
+  const hasPolled = () => record.mock.calls.some(([{ freshness }]) => freshness.type === 'poll');
   for (let i = 0; i < 3; i++) await resolve('db1.node');
-  expect(recordPoll).not.toHaveBeenCalled();
+  expect(hasPolled()).toBe(false);
   for (let i = 0; i < 3; i++) await (await fetch(`http://${at.consul}/v1/catalog/nodes`)).text();
-  expect(recordPoll).toHaveBeenCalled();
+  expect(hasPolled()).toBe(true);
 });
 
 test('a client resolves only the nodes that the HTTP API lists for it', async () => {

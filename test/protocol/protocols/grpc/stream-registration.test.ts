@@ -243,6 +243,7 @@ test.each([1, 2])(
     onTestFinished(() => registration.cancel());
     await registration.next();
     await harness.advanceUntil(async () => heldAttempts.length > 0);
+    expect(await registration.next()).toMatchObject({ instance: { suspect: true } });
     const successor = registerStream(name, { id: 'x', weight: 2, port });
     await successor.next();
     heldAttempts[0]!();

@@ -22,5 +22,9 @@ test('a REST registration expires after its TTL unless it is renewed', async () 
   expect(await listInstanceIds()).toEqual(['renewed']);
 
   await time.advance(25_000);
-  expect(await listInstanceIds()).toEqual([]);
+  // Without a healthy instance, both are the last resort.
+  expect((await http.request('/services/web')).body.instances).toMatchObject([
+    { suspect: true },
+    { suspect: true },
+  ]);
 });

@@ -1,6 +1,6 @@
 /**
  * Checks the guarantees about suspect instances (M1 to M5) against the committed log. It shares no
- * code with the production rule or the leader's monitor, and has its own copy of their constants.
+ * code with the production rule or the leader's monitor.
  * Deadlines are enforced only while the leader is stable: after the faults have ended, in the last
  * term.
  */
@@ -15,8 +15,6 @@ import {
   SuspectHistory,
 } from './suspect-history.js';
 
-const BURST_MIN = 3;
-const BURST_WINDOW_MS = 60_000;
 /** Maximum time from the leader's decision until its entry is committed. */
 const COMMIT_MS = 400;
 /**
@@ -90,7 +88,7 @@ export class SuspectChecker {
       fromMs: Math.max(faultFreePeriod.fromMs, this.#termStart?.atMs ?? 0),
     };
     for (const snapshots of this.#history.services.values()) {
-      for (const limit of [BESIDE_HEALTHY, LAST_RESORT, BELOW_THRESHOLD, TOO_FEW, this.#lifetime])
+      for (const limit of [BESIDE_HEALTHY, LAST_RESORT, BELOW_THRESHOLD, this.#lifetime])
         this.#checkLimit(limit, snapshots, stable);
       for (let i = 1; i < snapshots.length; i++) {
         this.#checkEarlyEnd(snapshots[i - 1]!, snapshots[i]!);
@@ -202,7 +200,7 @@ export class SuspectChecker {
       ({ source, side, isUp, timeoutCommit }) =>
         source === 'session' && side === undefined && isUp && timeoutCommit.atMs >= fromMs,
     );
-    if (group.length < BURST_MIN) return;
+    if (group.length === 0) return;
     const first = Math.min(...group.map(({ timeoutCommit }) => timeoutCommit.revision));
     const snapshotsInOutage = snapshots
       .slice(0, index + 1)
@@ -291,31 +289,9 @@ const BELOW_THRESHOLD: TimeLimit = {
   allowedMs: maxListingDelayMs,
 };
 
-const TOO_FEW: TimeLimit = {
-  rule: 'M3',
-  text: `was listed after fewer than ${BURST_MIN} timeouts`,
-  holds: (suspect, snapshot) => {
-    const isUnprotected = snapshot.healthy.length === 0 && snapshot.minimumHealthy === 0;
-    return suspect.isListed && isUnprotected && !isInBurst(suspect, snapshot);
-  },
-  allowedMs: maxHoldMs,
-};
-
 function isLastResort(suspect: ObservedSuspect, snapshot: Snapshot): boolean {
   const isCandidate = suspect.isUp && suspect.side === undefined;
-  return isCandidate && snapshot.healthy.length === 0 && isInBurst(suspect, snapshot);
-}
-
-/**
- * Returns whether the suspect timed out in a burst: some window, by the leaders' timestamps,
- * contains its timeout and enough others.
- */
-function isInBurst({ timeoutCommit }: ObservedSuspect, { suspects }: Snapshot): boolean {
-  const times = suspects.map((suspect) => suspect.timeoutCommit.time);
-  return times.some((from) => {
-    const within = times.filter((time) => time >= from && time <= from + BURST_WINDOW_MS);
-    return within.length >= BURST_MIN && within.includes(timeoutCommit.time);
-  });
+  return isCandidate && snapshot.healthy.length === 0;
 }
 
 function isBelowThreshold({ healthy, suspects, minimumHealthy }: Snapshot): boolean {

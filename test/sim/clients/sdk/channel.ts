@@ -2,6 +2,8 @@
  * Simulated implementation of the SDK's channel to one member, in virtual time. It sends the same
  * bytes and reports the same errors as the grpc-js channel. It never reconnects.
  */
+
+import { toCallError } from '../../../../src/client/core/call-status.js';
 import type {
   Channel,
   ChannelStream,
@@ -9,8 +11,8 @@ import type {
   StreamHandler,
   UnaryCallOptions,
 } from '../../../../src/client/core/channel.js';
-import { EpochTracker, toStreamError } from '../../../../src/client/core/grpc-channel.js';
-import { TCP_KEEPALIVE_MS } from '../../../../src/client/limits.js';
+import { EpochTracker } from '../../../../src/client/core/grpc-channel.js';
+import { PING_INTERVAL_MS, TCP_KEEPALIVE_MS } from '../../../../src/client/limits.js';
 import type { Time } from '../../../../src/common/lib/environment.js';
 import type { ClusterEpoch } from '../../../../src/common/model/cluster-epoch.js';
 import { RollcallError } from '../../../../src/common/model/errors.js';
@@ -20,10 +22,7 @@ import type { Link } from '../net/link.js';
 import { CLOSE_TIMEOUT_MS, ClientStream } from './client-stream.js';
 import type { MemberEnd } from './member-end.js';
 import type { StreamTap } from './tap.js';
-import { type CallResult, UnaryCall } from './unary-call.js';
-
-/** The same keepalive settings as in the grpc-js channel. */
-const KEEPALIVE = { everyMs: 30_000, timeoutMs: 20_000 };
+import { type CallResult, toClientStatus, UnaryCall } from './unary-call.js';
 
 export interface SimChannelDeps {
   readonly net: ClientNet;
@@ -106,7 +105,8 @@ export class SimChannel implements Channel {
         { id, method, request, ...options, time: this.#deps.time },
         (result) => {
           if (!this.#removeCall(id)) return;
-          this.#epochTracker.recordFromMetadata(result.metadata ?? result.headers);
+          const headers = result.metadata ?? result.headers;
+          this.#epochTracker.recordFromHeaders(headers?.toHttp2Headers() as never);
           if (result.response !== undefined) resolve(method.responseDeserialize(result.response));
           else reject(this.#toError(result));
         },
@@ -170,9 +170,9 @@ export class SimChannel implements Channel {
 
   #keepAlive(): void {
     const { process } = this.#deps.caller;
-    this.#stopPings = process.every(KEEPALIVE.everyMs, () => {
+    this.#stopPings = process.every(PING_INTERVAL_MS, () => {
       const wasAcked = this.#link.pingMember();
-      process.after(KEEPALIVE.timeoutMs, () => {
+      process.after(PING_INTERVAL_MS, () => {
         if (wasAcked() || this.#state !== 'connected') return;
         this.#link.closeByClient();
         this.#onLost();
@@ -195,7 +195,7 @@ export class SimChannel implements Channel {
 
   #toError(status: CallResult): RollcallError {
     if (this.#state !== 'connecting' && this.#state !== 'failed')
-      return toStreamError(status as never, this.endpoint);
+      return toCallError(toClientStatus(status), this.endpoint);
     const { endpoint } = this;
     return new RollcallError('UNAVAILABLE', `${endpoint}: connection refused`, {
       endpoint,

@@ -1,14 +1,11 @@
 /**
  * The client side of one session stream on a simulated connection, with the same bytes and limits
- * as over grpc-js.
+ * as on a real one.
  */
+
+import { CONNECTION_LOST, STATUS, toCallError } from '../../../../src/client/core/call-status.js';
 import type { ChannelStream, StreamHandler } from '../../../../src/client/core/channel.js';
-import {
-  createEpochMetadata,
-  type EpochTracker,
-  streamEndedError,
-  toStreamError,
-} from '../../../../src/client/core/grpc-channel.js';
+import type { EpochTracker } from '../../../../src/client/core/grpc-channel.js';
 import type * as wire from '../../../../src/common/gen/index.js';
 import type { Time } from '../../../../src/common/lib/environment.js';
 import type { Outgoing } from '../../../../src/common/rpc/message-types.js';
@@ -18,11 +15,11 @@ import type { ReportViolation } from '../../interfaces.js';
 import type { Link } from '../net/link.js';
 import type { MemberEnd } from './member-end.js';
 import type { StreamTap } from './tap.js';
-import { CONNECTION_DROPPED } from './unary-call.js';
+import { createEpochMetadata, toClientStatus } from './unary-call.js';
 
 /**
- * How long to wait for the member to confirm a half-close before cancelling the stream, as over
- * grpc-js.
+ * How long to wait for the member to confirm a half-close before cancelling the stream, as on a real
+ * connection.
  */
 export const CLOSE_TIMEOUT_MS = 500;
 /** Number of unflushed messages at which `send` signals backpressure. */
@@ -104,7 +101,7 @@ export class ClientStream implements ChannelStream {
   }
 
   lost(): void {
-    this.#onEnded(CONNECTION_DROPPED as CallStatus);
+    this.#onEnded(CONNECTION_LOST as CallStatus);
   }
 
   cut(): void {
@@ -140,14 +137,13 @@ export class ClientStream implements ChannelStream {
 
   #onEnded(status: CallStatus | undefined): void {
     const { endpoint, handler, tap, epochTracker } = this.#deps;
-    epochTracker.recordFromMetadata(status?.metadata);
+    const clientStatus = toClientStatus(status ?? { code: STATUS.ok, details: '' });
+    epochTracker.recordFromHeaders(clientStatus.trailers);
     this.#finish();
     if (this.#isClosed) return;
     this.#isClosed = true;
     tap.lost();
-    handler.onEnd(
-      status === undefined ? streamEndedError(endpoint) : toStreamError(status as never, endpoint),
-    );
+    handler.onEnd(toCallError(clientStatus, endpoint));
   }
 
   #finish(): void {

@@ -2,19 +2,29 @@
  * A unary call on a simulated connection: one request, one response, and cancellation at its
  * deadline.
  */
-import type { Metadata } from '@grpc/grpc-js';
+import type { IncomingHttpHeaders } from 'node:http2';
+import { Metadata } from '@grpc/grpc-js';
+import {
+  CANCELLED,
+  CONNECTION_LOST,
+  DEADLINE_EXCEEDED,
+} from '../../../../src/client/core/call-status.js';
 import type { UnaryCallOptions } from '../../../../src/client/core/channel.js';
-import { createEpochMetadata } from '../../../../src/client/core/grpc-channel.js';
 import type { Time } from '../../../../src/common/lib/environment.js';
 import type { Method, Outgoing } from '../../../../src/common/rpc/message-types.js';
+import { CLUSTER_EPOCH_HEADER } from '../../../../src/common/rpc/service-definitions.js';
 import type { CallStatus } from '../../../../src/protocols/grpc-common/error-status.js';
 import type { Link } from '../net/link.js';
 import type { MemberEnd } from './member-end.js';
 
-/** Call statuses with the same codes and messages as in grpc-js. */
-export const CONNECTION_DROPPED = { code: 14, details: 'Connection dropped' };
-const DEADLINE_EXCEEDED = { code: 4, details: 'Deadline exceeded' };
-const CANCELLED = { code: 1, details: 'Cancelled on client' };
+export function createEpochMetadata(epoch: string): Metadata {
+  return Metadata.fromHttp2Headers(epoch === '' ? {} : { [CLUSTER_EPOCH_HEADER]: epoch });
+}
+
+/** Converts a member's status to the form in which the SDK reads it from the wire. */
+export function toClientStatus({ code, details, metadata }: CallResult) {
+  return { code, details, trailers: metadata?.toHttp2Headers() as IncomingHttpHeaders };
+}
 
 export type CallResult = Pick<CallStatus, 'code' | 'details'> & {
   readonly metadata?: CallStatus['metadata'];
@@ -73,7 +83,7 @@ export class UnaryCall<Request, Response> {
 
   lost(): void {
     this.#stopWaiting();
-    this.#settle(CONNECTION_DROPPED);
+    this.#settle(CONNECTION_LOST);
   }
 
   #end(status: CallStatus | undefined, headers: Metadata | undefined): void {

@@ -62,7 +62,7 @@ export class Pollers {
       if (!this.isEnabled) return;
       const response =
         after === undefined
-          ? catalogCache.read(SERVICE, READER)
+          ? catalogCache.read(SERVICE, READER, 'inspection')
           : catalogCache.waitForChange(SERVICE, READER, { after, waitMs: WAIT_MS });
       response.then(
         ({ revision, clusterEpoch, instances, lastChangeRevision }) => {

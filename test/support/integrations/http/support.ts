@@ -7,8 +7,6 @@ import type { Dispatcher } from 'undici';
 import type {
   Client,
   Discovery,
-  PickHandle,
-  PickOptions,
   RegisterOptions,
   Registration,
 } from '../../../../src/client/index.js';
@@ -147,15 +145,16 @@ export interface CallReport {
  * Records the picks and the reported call results of a discovery view, without changing its
  * behavior.
  */
-export function spyOnPicks(discovery: { acquire(options?: PickOptions): PickHandle }): {
+export function spyOnPicks(discovery: Discovery): {
   readonly reports: CallReport[];
   countInFlight(): number;
 } {
   const reports: CallReport[] = [];
   let pickCount = 0;
-  const acquire = discovery.acquire.bind(discovery);
-  discovery.acquire = (options) => {
-    const pickHandle = acquire(options);
+  const acquire = discovery.acquireOrWait.bind(discovery);
+  discovery.acquireOrWait = (options, tried) => {
+    const pickHandle = acquire(options, tried);
+    if (pickHandle instanceof Promise) return pickHandle;
     const report = pickHandle.report.bind(pickHandle);
     pickCount++;
     pickHandle.report = (result, latencyMs) => {

@@ -52,6 +52,7 @@ test('by default a member listens on loopback, with its peer port from --initial
       { name: 'r3', peerAddress: '[fd00::3]:8656' },
     ],
     exposed: [],
+    isInitiallyEnforced: false,
     trust: { joinSecret: undefined, tls: undefined },
     isMetricsOpen: false,
     maxConnections: 20_000,

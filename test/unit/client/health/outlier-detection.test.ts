@@ -57,8 +57,7 @@ describe('ejection', () => {
       fail(track, 5, nowMs);
       durationsMs.push(track.ejectedUntilMs - nowMs);
       nowMs = track.ejectedUntilMs;
-      expect(ejections.readmitDue(nowMs - 1)).toEqual([]);
-      expect(ejections.readmitDue(nowMs)).toEqual([track]);
+      ejections.readmit(track, nowMs);
     };
     for (let i = 0; i < 4; i++) ejectAndReadmit();
     expect(durationsMs).toEqual([30_000, 60_000, 70_000, 70_000]);
@@ -80,7 +79,7 @@ describe('ejection', () => {
     const { tracks, ejections, fail } = setUpDetector(10);
     fail(tracks[0]!, 5, 0);
     fail(tracks[0]!, 100, 1);
-    ejections.readmitDue(30_000);
+    ejections.readmit(tracks[0]!, 30_000);
     fail(tracks[0]!, 4, 30_000);
     expect(tracks[0]!.isEjected).toBe(false);
   });
@@ -106,7 +105,7 @@ describe('ejection', () => {
     const { tracks, ejections, fail } = setUpDetector(10);
     fail(tracks[0]!, 5, 0);
     expect(fail(tracks[1]!, 50, 0).every((reason) => reason === undefined)).toBe(true);
-    ejections.readmitDue(30_000);
+    ejections.readmit(tracks[0]!, 30_000);
     expect(ejections.recordResult(tracks[1]!, true, 30_000)).toMatchInlineSnapshot(
       `"51 consecutive errors"`,
     );
@@ -136,14 +135,14 @@ describe('ejection', () => {
 
   test('the periodic outlier check is scheduled only after a call, and only if ejection by success or failure rate is enabled', () => {
     const { tracks, ejections } = setUpDetector(10);
-    expect(ejections.nextDueMs()).toBe(Infinity);
+    expect(ejections.sweepAtMs).toBe(Infinity);
     ejections.recordResult(tracks[0]!, false, 500);
-    expect(ejections.nextDueMs()).toBe(500 + EJECTION_OPTIONS.sweepMs);
+    expect(ejections.sweepAtMs).toBe(500 + EJECTION_OPTIONS.sweepMs);
     ejections.sweepIfDue(tracks, 500 + EJECTION_OPTIONS.sweepMs);
-    expect(ejections.nextDueMs()).toBe(Infinity);
+    expect(ejections.sweepAtMs).toBe(Infinity);
     const withoutRateRule = setUpDetector(10, { deviations: 0 });
     withoutRateRule.ejections.recordResult(withoutRateRule.tracks[0]!, false, 0);
-    expect(withoutRateRule.ejections.nextDueMs()).toBe(Infinity);
+    expect(withoutRateRule.ejections.sweepAtMs).toBe(Infinity);
   });
 
   test('the periodic outlier check ejects the worst instance that is UP, and resets the call counts', () => {
@@ -187,6 +186,11 @@ describe('outliers', () => {
     expect(findOutlierIndexes(countsFromSuccessRates(100, 100, 100, 100, 100))).toEqual([]);
   });
 
+  test('a few errors that chance explains make no outlier', () => {
+    expect(findOutlierIndexes(countsFromSuccessRates(100, 100, 100, 100, 98))).toEqual([]);
+    expect(findOutlierIndexes(countsFromSuccessRates(100, 100, 100, 100, 90))).toEqual([4]);
+  });
+
   test('outliers are detected only with the minimum number of instances, each with the minimum number of calls', () => {
     const fiveInstances = countsFromSuccessRates(100, 100, 100, 100, 0);
     expect(findOutlierIndexes(fiveInstances)).toEqual([4]);
@@ -219,7 +223,8 @@ test('under random operations, the number of ejected instances never exceeds max
       let nowMs = 0;
       for (const { elapsedMs, trackIndex, errors, up } of steps) {
         nowMs += elapsedMs;
-        ejections.readmitDue(nowMs);
+        for (const due of tracks)
+          if (due.isEjected && due.ejectedUntilMs <= nowMs) ejections.readmit(due, nowMs);
         ejections.sweepIfDue(tracks, nowMs);
         if (up !== undefined) {
           for (const [i, track] of tracks.entries()) track.isUp = (i * 7 + trackIndex) % 30 < up;

@@ -7,7 +7,7 @@ import { describe, expect, test } from 'vitest';
 import {
   type InstanceRecord,
   InstanceRecords,
-} from '../../../../src/client/health/health-tracker.js';
+} from '../../../../src/client/health/instance-records.js';
 import { diffLists } from '../../../../src/common/catalog/list-diff.js';
 import type { Instance } from '../../../../src/common/model/instance.js';
 import { instance } from '../../../support/builders/instance.js';

@@ -52,6 +52,11 @@ const CASES: readonly (readonly [string, string, Partial<HealthInput>])[] = [
   ['only a draining instance', 'down not_ready', { draining: 1 }],
   ['its last instance just deregistered', 'down empty', departedAgo(0, false)],
   ['its last instance lost a while ago', 'down empty', departedAgo(DEPARTURE_WINDOW_MS, true)],
+  [
+    'an old loss and one failed call',
+    'down none_up',
+    { ...departedAgo(DEPARTURE_WINDOW_MS, true), ...calls(1, 1) },
+  ],
 ];
 
 test.each(CASES)('a service with %s is %s', (_, expected, input) => {

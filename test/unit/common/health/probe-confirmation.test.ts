@@ -62,6 +62,7 @@ class Cluster {
       selfName,
       logger: { warn() {} },
       getMembers: listLive,
+      canRecheck: () => true,
       probe: async () => {
         const route = this.#routes[index]!;
         if (route === 'dead') throw new Error('dead');

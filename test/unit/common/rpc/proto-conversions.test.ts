@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { toTreeChange } from '../../../../src/client/core/responses.js';
 import { FailureOutcome } from '../../../../src/common/gen/index.js';
 import { ERROR_CODES, RollcallError } from '../../../../src/common/model/errors.js';
 import type { EventBatch } from '../../../../src/common/model/event.js';
@@ -6,7 +7,6 @@ import { asRevision, asSessionId } from '../../../../src/common/model/id-types.j
 import type { NodeStat, TreeNode } from '../../../../src/common/model/node.js';
 import { fromErrorDetail, toErrorDetail } from '../../../../src/common/rpc/error-conversion.js';
 import {
-  fromEventsMessage,
   fromInstanceMessage,
   fromInstanceMetadata,
   fromNodeMessage,
@@ -67,7 +67,11 @@ describe('conversion to and from protobuf messages', () => {
     const event = { type: 'deleted', cause: 'grace', revision, ordinal: 0, aclId: 0 } as const;
     const batch: EventBatch = { revision, events: [{ ...node, ...event }] };
     const bytes = codec('Events').encode(toEventsMessage(batch));
-    expect(fromEventsMessage(codec('Events').decode(bytes))).toEqual(batch);
+    const decoded = codec('Events').decode(bytes);
+    expect(decoded.revision).toBe(revision);
+    expect(decoded.events.map(toTreeChange)).toEqual([
+      { type: 'deleted', cause: 'grace', path: node.path, node },
+    ]);
   });
 
   it('every field of an instance survives a protobuf round trip', () => {

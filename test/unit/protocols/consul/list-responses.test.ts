@@ -197,7 +197,7 @@ test('weights are listed as written, unless a split or another protocol requires
     (await listHealth(service)).map(({ Service }) => Object.values(Service.Weights).join('/'));
   expect(await listWeights(toService([OLD, NEW]))).toEqual(['10/3', '1/1']);
   expect(await listWeights(toService([OLD, NEW], 0))).toEqual(['10/3']);
-  expect(await listWeights(toService([OLD, NEW], 20))).toEqual(['256/256', '64/64']);
+  expect(await listWeights(toService([OLD, NEW], 80))).toEqual(['64/64', '256/256']);
   expect(await listWeights(toService([OLD, instance()]))).toEqual(['1000/1000', '100/100']);
 });
 
@@ -208,6 +208,50 @@ test('the idle side of a split has no checks, but a filter that selects it gets 
   for (const query of ['tag=v=2', 'filter="v=2" in Service.Tags and Checks.Status == passing'])
     expect(await listIds(service, query)).toEqual(['new']);
 });
+
+/** The queries that these programs send for the instances of a service. */
+const MONITOR_QUERIES = { Prometheus: 'stale=&wait=120000ms', vmagent: 'stale&index=0&wait=525s' };
+const CALLER_QUERIES = ['', 'passing=false', 'index=7&wait=55s'];
+
+test('a canary that would exceed its share is listed only for monitors, and for a query of its tag', async () => {
+  const service = toService([OLD, NEW], 49);
+  for (const query of [...CALLER_QUERIES, 'passing', `passing&${MONITOR_QUERIES.Prometheus}`]) {
+    expect(await listIds(service, query), query).toEqual(['old']);
+    expect(await listIds(toService([OLD, NEW], 50), query), query).toEqual(['old', 'new']);
+  }
+  for (const query of Object.values(MONITOR_QUERIES))
+    expect(await listIds(service, query), query).toEqual(['old', 'new']);
+  expect(await listIds(service, 'tag=v=2')).toEqual(['new']);
+});
+
+test("a canary's checks are listed exactly while callers list it, so that Traefik's watch sees it come and go", async () => {
+  expect(await listChecks(toService([OLD, NEW], 49))).toHaveLength(1);
+  expect(await listChecks(toService([OLD, NEW], 50))).toHaveLength(2);
+});
+
+test.each<[string, Partial<Instance>, string[]]>([
+  ['is drained', { state: 'DRAINING' }, []],
+  ['has a critical check', { state: 'DOWN', checks: FAILING }, ['consul']],
+  [
+    'is in maintenance',
+    { state: 'DOWN', maintenance: [{ scope: 'instance', reason: '' }] },
+    ['consul'],
+  ],
+  ['has a warning', { checks: WARNING }, ['consul', 'native']],
+])(
+  'callers list an instance that %s only as Consul would, and monitors always',
+  async (_, fields, listed) => {
+    const service = toService([
+      consulInstance({ id: 'consul' }, fields),
+      instance({ id: 'native', ...fields }),
+      instance({ id: 'other' }),
+    ]);
+    for (const query of CALLER_QUERIES)
+      expect(await listIds(service, query), query).toEqual([...listed, 'other']);
+    for (const query of Object.values(MONITOR_QUERIES))
+      expect(await listIds(service, query), query).toEqual(['consul', 'native', 'other']);
+  },
+);
 
 test('a filter on checks sees the status that routing gives an instance', async () => {
   const spare = instance({ id: 'spare', weight: 0 });

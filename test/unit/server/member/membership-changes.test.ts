@@ -50,7 +50,7 @@ function setUp() {
     state: {},
     clocks: { elapsedSince: () => -1, wallMs: () => 0 },
     clock: { nowMs: () => clock.nowMs, wallMs: () => 0 },
-    status: () => ({ name: 'r1', peerAddress: 'r1:1' }),
+    describeSelf: () => ({ name: 'r1', peerAddress: 'r1:1' }),
     outgoing: {
       send: (_to: string, { response }: MembershipReply) => void responseCodes.push(response.code),
     },

@@ -19,8 +19,8 @@ function createFixture() {
     state,
     clock: { nowMs: () => 0, wallMs: () => 0 },
     authorizer: { allows: () => true, isVisibleByAcl: () => true },
-    readers: {
-      recordPoll: (_, service, intervalMs) => void recorded.push({ service, intervalMs }),
+    drainWaits: {
+      merge: ({ service, lagMs }) => void recorded.push({ service, intervalMs: lagMs }),
     },
   });
   return { reports, recorded, connection: { binding: { identities: [], root: ROOT } } };

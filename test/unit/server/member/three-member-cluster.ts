@@ -76,11 +76,14 @@ export class ThreeMemberCluster {
       this.nowMs += STEP_MS;
       for (const [i, core] of this.cores.entries()) {
         if (!this.saturated.has(core) && !this.busy.has(core)) this.#idleMs[i]! += STEP_MS;
-        core.tick(1, this.saturated.has(core) ? SATURATED_LAG_MS : 0);
+        this.tick(core);
       }
       this.turn();
     }
   }
+
+  /** Runs one Raft tick of a member. A test may replace it. */
+  tick = (core: Core): void => core.tick(1, this.saturated.has(core) ? SATURATED_LAG_MS : 0);
 
   /** Runs all members and delivers their messages until nothing is in flight. */
   turn(): void {

@@ -15,6 +15,7 @@ class Fixture {
       {
         time: this.time,
         ticksUntilDue: () => this.ticksUntilDue,
+        count: (count) => void this.runs.push({ count, lateMs: 0 }),
         tick: (count, lateMs) => void this.runs.push({ count, lateMs }),
       },
       TICK_MS,

@@ -7,6 +7,7 @@ import type * as wire from '../../../../src/common/gen/index.js';
 import { SERVICE_COPIES_MAX } from '../../../../src/server/regions/limits.js';
 import { LinkImporter } from '../../../../src/server/regions/link-importer.js';
 import type { RemoteClient } from '../../../../src/server/regions/remote-region.js';
+import { createLag } from '../../../support/builders/lag.js';
 import { TestTime } from '../../../support/client/test-time.js';
 import { copy, RegionDriver } from '../../../support/state/regions.js';
 
@@ -42,7 +43,7 @@ class Link {
         this.watch = new TreeWatch(CONNECTION, '/services/web', { checkSnapshot });
         return this.watch;
       },
-      reportPoll() {},
+      reportLag() {},
       close() {},
     } as unknown as RemoteClient;
     this.#importer?.close();
@@ -50,7 +51,7 @@ class Link {
       time,
       connect: async () => client,
       getImport: () => this.stored,
-      getDrainWaitMs: () => 0,
+      getLag: () => createLag(),
       listCopies: () => driver.tree.regions.listCopies('/', 'west', 'web'),
       write: async (batch) => {
         this.writeCount++;

@@ -3,6 +3,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { alwaysReceivesTraffic, route } from '../../../../src/common/catalog/routing.js';
+import {
+  FIRST_VERSION,
+  MAX_SUPPORTED_VERSION,
+} from '../../../../src/common/model/cluster-version.js';
 import { NO_INDEX } from '../../../../src/common/model/id-types.js';
 import type { InstanceSpec } from '../../../../src/common/model/instance.js';
 import { toDryRunSender } from '../../../../src/server/member/clients/managed-queries.js';
@@ -23,8 +27,9 @@ const SENDER = toDryRunSender({ kind: 'drainHost' }, { identities: [], root: '/'
 type Fields = Partial<InstanceSpec> & { readonly isSuspect?: true };
 
 /** Registers web/a on the host "a", and web/b on the host "b". */
-function setUp(a: Fields, b: Fields, split?: number): HostDriver {
+function setUp(a: Fields, b: Fields, split?: number, version = MAX_SUPPORTED_VERSION): HostDriver {
   const driver = new HostDriver();
+  driver.run({ kind: 'raiseVersion', version });
   if (split !== undefined) driver.run(setRelease(driver.tree, { split: toSplit(split) }));
   for (const [host, { isSuspect, ...spec }] of Object.entries({ a, b })) {
     const session = driver.openAs();
@@ -48,7 +53,12 @@ it.each<[string, RegExp, Fields, Fields, number?]>([
   ['both have weight 0', /^$/, { weight: 0 }, { weight: 0 }],
   ['the other is the idle version', /idle version/, {}, NEW, 0],
   ['it is the idle version', /^$/, {}, NEW, 100],
-  ['the other version has a share', /^$/, {}, NEW, 5],
+  ['the other is a canary', /left with version=new, whose share is only 5 %/, {}, NEW, 5],
+  ['it is the canary', /^$/, NEW, {}, 5],
+  ['both are canaries', /^$/, NEW, NEW, 5],
+  ['it is DOWN, and the other is a canary', /^$/, { state: 'DOWN' }, NEW, 5],
+  ['it is a suspect, and the other is a canary', /^$/, { isSuspect: true }, NEW, 5],
+  ['the other has a third version', /^$/, {}, { tags: { version: 'third' } }, 5],
 ])('a drain and its dry run agree on whether it needs force if %s', (_, warning, a, b, split) => {
   const cases = [
     [override('web/a', 'drain'), { host: '', service: 'web', ids: ['a'] }],
@@ -63,6 +73,20 @@ it.each<[string, RegExp, Fields, Fields, number?]>([
     expect(driver.instance('web/a').overridden).toBe(warning.test(''));
     expect(driver.run({ ...body, force: true })).toBe('done');
   }
+});
+
+it('beside a canary, only the drain of the last old instance with traffic is rejected', () => {
+  const driver = setUp({}, NEW, 1);
+  for (const [id, weight] of Object.entries({ c: 100, spare: 0 }))
+    driver.run(registration(`web/${id}`, { host: id, weight }, false), undefined, {
+      session: driver.openAs(),
+    });
+  const results = ['a', 'c', 'spare'].map((id) => driver.run(override(`web/${id}`, 'drain')));
+  expect(results).toEqual(['done', 'CONFIRMATION_REQUIRED', 'done']);
+});
+
+it('a canary counts as capacity until the cluster is upgraded, as on members of the first release', () => {
+  expect(setUp({}, NEW, 5, FIRST_VERSION).run(override('web/a', 'drain'))).toBe('done');
 });
 
 it('of two drains that together would empty a service, the second is rejected', () => {

@@ -15,10 +15,13 @@ import { findResourceLimitHint } from '../../../../common/model/error-classifica
 import { withOnDemandDialing } from '../../../../common/rpc/dial-policy.js';
 import { type GrpcJs, getRegistrationKey, type ServiceEndpoint } from '../shared-discovery.js';
 import { type Leaf, type PickerOptions, RollcallPicker } from './picker.js';
+import { UnavailablePicker } from './unavailable-picker.js';
 
 export const ROLLCALL_POLICY = 'rollcall';
 
-type PolicySettings = PickerOptions | { readonly unavailable: string };
+type PolicySettings =
+  | PickerOptions
+  | { readonly unavailable: string; readonly view: PickerOptions['view'] | undefined };
 
 /**
  * The policy's config. It is passed by reference and never serialized, because it does not leave
@@ -70,6 +73,7 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
   readonly #leaves = new Map<string, InstanceLeaf>();
   #lastUpdate: ResolverUpdate | undefined;
   #picker: RollcallPicker | undefined;
+  #publishedPicker: experimental.Picker | undefined;
   #lastError = '';
   /**
    * True while several per-instance connections (leaves) are being updated, so that the channel's
@@ -106,7 +110,7 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
     const { settings } = config as RollcallPolicyConfig;
     if ('unavailable' in settings) {
       this.destroy();
-      this.#reportUnavailable(settings.unavailable);
+      this.#reportUnavailable(settings.unavailable, settings.view);
       return true;
     }
     const endpointList =
@@ -129,7 +133,7 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
   resetBackoff(): void {}
 
   destroy(): void {
-    this.#lastUpdate = undefined;
+    this.#lastUpdate = this.#publishedPicker = undefined;
     this.#retainLeaves(() => false);
   }
 
@@ -259,17 +263,25 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
       code: this.#grpc.status.UNAVAILABLE,
       details: message,
     });
-    this.#reportUnavailable(limitHint === undefined ? message : `${message}: ${limitHint}`);
+    const { view } = this.#picker!.config;
+    const hint = limitHint ?? view.denialHint;
+    this.#reportUnavailable(hint === undefined ? message : `${message}: ${hint}`, view);
   }
 
-  #reportUnavailable(details: string): void {
-    const { connectivityState: states, experimental } = this.#grpc;
-    const picker = new experimental.UnavailablePicker({ details });
-    this.#channel.updateState(states.TRANSIENT_FAILURE, picker, details);
+  #reportUnavailable(details: string, view: PickerOptions['view'] | undefined): void {
+    const grpc = this.#grpc;
+    const publish = (): void =>
+      this.#updateState(grpc.connectivityState.TRANSIENT_FAILURE, picker, details);
+    const onWaitEnded = (): void => {
+      if (this.#publishedPicker === picker) publish();
+    };
+    const picker: UnavailablePicker = new UnavailablePicker({ grpc, view, onWaitEnded }, details);
+    publish();
   }
 
-  #updateState(state: number, picker: experimental.Picker): void {
-    this.#channel.updateState(state, picker, null);
+  #updateState(state: number, picker: experimental.Picker, error: string | null = null): void {
+    this.#publishedPicker = picker;
+    this.#channel.updateState(state, picker, error);
   }
 }
 

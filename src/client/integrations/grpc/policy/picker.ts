@@ -208,7 +208,7 @@ export class RollcallPicker implements experimental.Picker {
 
   #withCallTracking(pickHandle: api.PickHandle, result: PickResult): PickResult {
     this.#pendingPicks.add(pickHandle);
-    const observer = new CallObserver();
+    const observer = new CallObserver(() => pickHandle.markResponded());
     return {
       ...result,
       subchannel:
@@ -229,6 +229,7 @@ export class RollcallPicker implements experimental.Picker {
   }
 
   #classifyCall(code: number, call: CallObserver, pickHandle: api.PickHandle): api.CallResult {
+    if (code === this.#grpc.status.DEADLINE_EXCEEDED && call.isCallerSlow) return 'ok';
     const result = classifyGrpcStatus(code, this.config.isFailure);
     if (result === 'ok') this.#completedMethods.set(call.method, true);
     const mayHaveHung = result === 'cancelled' && this.#completedMethods.get(call.method);

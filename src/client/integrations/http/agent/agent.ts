@@ -20,6 +20,7 @@ import { REDIRECT_HOSTS_MAX } from '../../../../common/model/client-limits.js';
 import { invalidArgument } from '../../../../common/model/errors.js';
 import type { Discovery, Instance, InstanceSet, PickOptions } from '../../../index.js';
 import { getDeadPeerDetector } from '../../shared/dead-peer-detector.js';
+import { subscribeWeakly } from '../../shared/weak-subscription.js';
 import {
   CREDENTIAL_HEADERS,
   createActivePoolKeys,
@@ -31,7 +32,7 @@ import {
 } from '../address.js';
 import { RetryState } from '../retry-policy.js';
 import { Exchange } from './exchange.js';
-import { failRequest, observeEvents } from './node-internals.js';
+import { failRequest, observeDestroy, observeEvents } from './node-internals.js';
 import { SocketGuard } from './unsent-request.js';
 
 /** How long an idle socket is kept by default, as in Node.js's global Agent. */
@@ -98,7 +99,7 @@ export class ServiceAgent extends Agent {
     this.#pick = pick ?? (() => ({}));
     this.#isFailure = isFailure;
     this.#timeoutMs = options.timeout ?? 0;
-    this.#subscription = discovery.subscribe((instanceSet) => this.#onInstanceSet(instanceSet));
+    this.#subscription = subscribeWeakly(discovery, this, ServiceAgent.#notify);
   }
 
   /**
@@ -163,13 +164,8 @@ export class ServiceAgent extends Agent {
   }
 
   #assignWhenLoaded(request: ClientRequest, options: SocketOptions): void {
-    // Node.js does not notify an Agent when a request without a socket is aborted.
     const controller = new AbortController();
-    const { destroy } = request;
-    request.destroy = (error) => {
-      controller.abort();
-      return destroy.call(request, error);
-    };
+    observeDestroy(request, () => controller.abort());
     this.#discovery.ready({ min: 0, signal: controller.signal }).then(
       () => this.#assign(request, options),
       (error: Error) => failRequest(request, request.destroyed ? undefined : error),
@@ -246,6 +242,10 @@ export class ServiceAgent extends Agent {
         .flat()
         .find((socket) => !socket?.destroyed)
         ?.destroy();
+  }
+
+  static #notify(agent: ServiceAgent, instanceSet: InstanceSet): void {
+    agent.#onInstanceSet(instanceSet);
   }
 
   #onInstanceSet({ state, instances }: InstanceSet): void {

@@ -21,7 +21,7 @@ import {
 } from '../address.js';
 import { ResponseWait } from '../response-wait.js';
 import type { RetryState } from '../retry-policy.js';
-import { failRequest, observeEvents, rewriteHead } from './node-internals.js';
+import { failRequest, observeDestroy, observeEvents, rewriteHead } from './node-internals.js';
 import { forwardSocket, getSocketGuard } from './unsent-request.js';
 
 interface ExchangeDeps {
@@ -44,10 +44,13 @@ export class Exchange {
   #isReported = false;
   #socket: Socket | undefined;
   #response: IncomingMessage | undefined;
+  /** True if the body had no consumer when the request was destroyed, which discards it. */
+  #wasUnread = false;
   #startedAtMs = 0;
   #latencyMs: number | undefined;
   #statusResult: CallResult = 'cancelled';
-  #hasTimedOut = false;
+  /** The result as of the request's `timeout` event, if it has had one. */
+  #timeoutResult: CallResult | undefined;
 
   constructor(request: ClientRequest, deps: ExchangeDeps) {
     this.#request = request;
@@ -57,6 +60,7 @@ export class Exchange {
   start(): void {
     const request = this.#request;
     const pickHandle = this.#deps.retries.pick(false);
+    if (pickHandle instanceof Promise) return this.#continueAfter(pickHandle, () => this.start());
     if (pickHandle instanceof Error) return failRequest(request, pickHandle);
     observeEvents(request, (event, value) => {
       const isReplacement = event === 'socket' && this.#socket !== undefined;
@@ -94,7 +98,7 @@ export class Exchange {
     if (event === 'socket') this.#onSocket(value as Socket);
     else if (event === 'finish' && !this.#request.destroyed) this.#wait.restart();
     else if (event === 'response') this.#onResponse(value as IncomingMessage);
-    else if (event === 'timeout') this.#hasTimedOut = true;
+    else if (event === 'timeout') this.#timeoutResult = this.#classifyTimeout();
     else if (event === 'error') this.#onError(value);
     else if (event === 'close') this.#onClose();
   }
@@ -123,15 +127,33 @@ export class Exchange {
   }
 
   #sendElsewhere(error: Error): boolean {
-    const { retries } = this.#deps;
-    const pauseMs = retries.recordFailure({ isSent: false, error }, false);
-    if (pauseMs === undefined) return false;
-    const pickHandle = retries.pick(false);
+    const pauseMs = this.#deps.retries.recordFailure({ isSent: false, error }, false);
+    return pauseMs !== undefined && this.#pickAgain(error, pauseMs);
+  }
+
+  #pickAgain(error: Error, pauseMs: number): boolean {
+    const pickHandle = this.#deps.retries.pick(false);
     if (pickHandle instanceof Error) return false;
     this.#report('cancelled');
+    if (pickHandle instanceof Promise) {
+      this.#continueAfter(pickHandle, () => {
+        if (!this.#pickAgain(error, pauseMs)) failRequest(this.#request, error);
+      });
+      return true;
+    }
     this.#beginAttempt(pickHandle);
     this.#sendAfter(pauseMs);
     return true;
+  }
+
+  /** Calls `next` after the wait for an overdue list, unless the request is aborted. */
+  #continueAfter(wait: Promise<void>, next: () => void): void {
+    const request = this.#request;
+    const aborted = new Promise<void>((resolve) => observeDestroy(request, resolve));
+    void Promise.race([wait, aborted]).then(() => {
+      if (request.destroyed || this.#deps.isAgentDestroyed()) failRequest(request.destroy());
+      else next();
+    });
   }
 
   #sendAfter(pauseMs: number): void {
@@ -144,6 +166,10 @@ export class Exchange {
 
   #onResponse(response: IncomingMessage): void {
     this.#response = response;
+    this.#pickHandle!.markResponded();
+    observeDestroy(this.#request, () => {
+      this.#wasUnread ||= response.readableFlowing === null;
+    });
     this.#latencyMs = performance.now() - this.#startedAtMs;
     try {
       this.#statusResult = classifyHttpStatus(response.statusCode!, this.#deps.isFailure);
@@ -154,7 +180,10 @@ export class Exchange {
       });
     }
     this.#wait.onHeaders(this.#statusResult, response.headers);
-    this.#socket?.on('data', this.#wait.restart).on('resume', this.#wait.restart);
+    this.#socket
+      ?.on('data', this.#wait.restart)
+      .on('pause', this.#onFlow)
+      .on('resume', this.#onFlow);
     const { location } = response.headers;
     if (location === undefined) return;
     const address = getHttpAddress(this.#pickHandle!.instance);
@@ -164,24 +193,38 @@ export class Exchange {
     this.#deps.onRedirect(response.headers.location);
   }
 
+  /** The `resume` event comes a tick late, when the socket may be paused again. */
+  readonly #onFlow = (): void =>
+    this.#socket!.isPaused() ? this.#wait.pause() : this.#wait.resume();
+
   #onError(error: unknown): void {
     appendResourceLimitHint(error);
+    if (wasTimedOut(error)) return this.#report(this.#classifyTimeout());
     // A request that was destroyed before it failed was aborted by its caller.
-    const isAborted = (this.#request.destroyed && !wasTimedOut(error)) || wasAborted(error);
-    this.#report(isAborted ? this.#classifyAbort() : classifyError(error));
+    if (this.#request.destroyed || wasAborted(error)) return this.#report(this.#classifyAbort());
+    const result = classifyError(error);
+    this.#report(result === 'error' ? this.#wait.classifyBreak() : result);
   }
 
   #onClose(): void {
-    this.#socket?.off('data', this.#wait.restart).off('resume', this.#wait.restart);
+    this.#socket
+      ?.off('data', this.#wait.restart)
+      .off('pause', this.#onFlow)
+      .off('resume', this.#onFlow);
     // An upgrade or CONNECT has a response, but no `response` event.
     const { res: response } = this.#request as { readonly res?: IncomingMessage | null };
     if (response && !this.#response) this.#report(classifyHttpStatus(response.statusCode!));
     else if (response?.complete) this.#report(this.#statusResult);
-    else this.#report(this.#socket?.readableEnded ? 'error' : this.#classifyAbort());
+    else if (this.#socket?.readableEnded) this.#report(this.#wait.classifyBreak());
+    else this.#report(this.#classifyAbort());
+  }
+
+  #classifyTimeout(): CallResult {
+    return this.#wait.classifyTimeout(this.#wasUnread || this.#response?.readableFlowing === null);
   }
 
   #classifyAbort(): CallResult {
-    if (this.#hasTimedOut) return 'error';
+    if (this.#timeoutResult !== undefined) return this.#timeoutResult;
     const isBlockedByCaller = !this.#request.writableEnded || this.#socket?.isPaused() === true;
     return this.#wait.classifyAbort(
       this.#pickHandle!,

@@ -23,6 +23,15 @@ export function failRequest(request: ClientRequest, error?: Error): void {
   getInternals(request).onSocket(undefined, error);
 }
 
+/** Calls `observer` before a request is aborted. Without a socket, Node.js emits nothing then. */
+export function observeDestroy(request: ClientRequest, observer: () => void): void {
+  const { destroy } = request;
+  request.destroy = (error) => {
+    observer();
+    return destroy.call(request, error);
+  };
+}
+
 /** Sets the path and the Host header of a request that has not been sent, even if it is serialized. */
 export function rewriteHead(
   request: ClientRequest,

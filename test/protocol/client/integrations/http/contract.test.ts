@@ -101,9 +101,9 @@ describe.each(['refuse', 'end the TLS handshake', 'have no route'])(
             { port: 2, address: fault === 'refuse' ? '127.0.0.1' : '224.0.0.1' };
       await world.register('bad-1', { ...target, basePath: 'v1' });
       await world.register('bad-2', target);
-      const acquire = world.discovery.acquire.bind(world.discovery);
-      world.discovery.acquire = (options) =>
-        acquire({ ...options, prefer: `bad-${options?.attempt}` });
+      const acquire = world.discovery.acquireOrWait.bind(world.discovery);
+      world.discovery.acquireOrWait = (options, tried) =>
+        acquire({ ...options, prefer: `bad-${options?.attempt}` }, tried);
     });
     const agentWith = (options?: AgentOptions) => createAgent(world.discovery, options);
 

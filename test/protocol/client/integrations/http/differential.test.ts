@@ -87,8 +87,8 @@ test.each(sampleRows(ROWS, 2))(
       await fixture.register('web', CLOSED_PORT, { id: first, basePath: 'other' });
     const view = fixture.client.discover('web', { balancing: { ejection: false, breaker: false } });
     await view.ready({ min: first === 'refused' ? 2 : 1 });
-    const acquire = view.acquire.bind(view);
-    view.acquire = (options) => acquire({ ...options, prefer: first });
+    const acquire = view.acquireOrWait.bind(view);
+    view.acquireOrWait = (options, tried) => acquire({ ...options, prefer: first }, tried);
     const [control, subject] = CLIENTS[name]!({ view, port, proxyPort: fixture.port });
 
     const record = async (drive: Driver, plan: Plan) => {

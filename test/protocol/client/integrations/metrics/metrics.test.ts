@@ -154,8 +154,11 @@ test('client metrics report ejections, circuit breakers and panic mode as gauges
   const allExcept = (id: string) =>
     ['a', 'b', 'c', 'd', 'e'].filter((candidate) => candidate !== id);
   for (let i = 0; i < 40; i++) discovery.acquire({ exclude: allExcept('a') }).report('ok', 1);
-  const inFlight = Array.from({ length: 4 }, () => discovery.acquire({ exclude: allExcept('b') }));
-  for (const pick of inFlight) pick.report('error');
+  // Only one instance may be ejected, so the second is removed by its breaker.
+  for (const id of ['b', 'c']) {
+    const inFlight = Array.from({ length: 4 }, () => discovery.acquire({ exclude: allExcept(id) }));
+    for (const pick of inFlight) pick.report('error');
+  }
   expect(await scrape(registry, discovery)).toEqual(
     expect.arrayContaining([
       'health_events_total{type="ejected"} 1',

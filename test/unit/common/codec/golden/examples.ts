@@ -48,6 +48,7 @@ import {
 } from '../../../../support/state/driver.js';
 import { acquire, openLockSession } from '../../../../support/state/key-locks.js';
 import { createRandom, makeBatchFromEntries } from '../../../../support/storage/wal-support.js';
+import { RECHECK_BODIES, RECHECK_ROWS } from './recheck-examples.js';
 import { REGION_BODIES, REGION_ROWS } from './region-examples.js';
 
 const MEMBER = asMemberId('1111111122222222');
@@ -365,6 +366,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
       owner: { host: '10.0.0.1', identities: ['ip:10.0.0.1', 'token:web'] },
     },
   },
+  ...RECHECK_ROWS,
   'the extension of an instance with a session': {
     table: 'extension',
     path: '/services/web/vm-2-80',
@@ -655,6 +657,7 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     ...REGISTRATION,
     check: { id: 'db', kind: 'custom', status: 'warning', output: 'slow' },
   },
+  ...RECHECK_BODIES,
   'the removal of a check': { kind: 'removeCheck', ...REGISTRATION, checkId: 'db' },
   'the result of a check': {
     kind: 'reportCheck',

@@ -166,17 +166,22 @@ describe('M3: when suspects must be served', () => {
   const expireOneByOne = (apartMs: number) =>
     ALL_IDS.reduce((cluster, id) => cluster.wait(apartMs).expire([id], 'unlisted'), new Cluster());
 
-  it('M3: the checker reports a violation when all three instances time out within a minute and none stays listed', () => {
+  it('M3: the checker reports a violation when all three instances time out and none stays listed', () => {
     expect(expireOneByOne(20_000).wait(2_000).violations()).toMatch(
       /^M3: .* not listed as a last resort/,
     );
-    expect(expireOneByOne(20_000).wait(300).update('list').wait(10_000).violations()).toBe('');
-    expect(expireOneByOne(40_000).wait(2_000).violations()).toBe('');
+    const lastListed = new Cluster()
+      .expire(['a', 'b'], 'unlisted')
+      .wait(20_000)
+      .expire(['c'], 'listed');
+    expect(lastListed.wait(300).update('list').wait(10_000).violations()).toBe('');
+    expect(expireOneByOne(40_000).wait(2_000).violations()).toMatch(/^M3: /);
   });
 
-  it('M3: the checker reports timed-out instances that stay listed although only two timed out, not the required three', () => {
-    const cluster = new Cluster(['a', 'b']).expire(['a', 'b'], 'listed').wait(10_000);
-    expect(cluster.violations()).toMatch(/^M3: .* fewer than 3/);
+  it('M3: the checker reports the only instance of a service if it times out and is not listed', () => {
+    const expire = (listing) => new Cluster(['a']).expire(['a'], listing).wait(10_000);
+    expect(expire('unlisted').violations()).toMatch(/^M3: .* not listed as a last resort/);
+    expect(expire('listed').violations()).toBe('');
   });
 
   it('M3: the checker reports a timed-out instance that is unlisted although its service is below minimumHealthy', () => {

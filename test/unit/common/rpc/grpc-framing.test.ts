@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { frameMessage, MessageReader } from '../../../../src/protocols/grpc-common/server-call.js';
+import { frameMessage, MessageReader } from '../../../../src/common/rpc/grpc-framing.js';
 
 const MAX_MESSAGE_BYTES = 300;
 

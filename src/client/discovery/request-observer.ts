@@ -1,0 +1,266 @@
+/**
+ * Observes the HTTP requests that the function of `run` sends to its instance, because its return
+ * value or error need not show them. Diagnostics channels publish the requests of `fetch`, undici and
+ * `node:http`, and `AsyncLocalStorage` attributes each to its attempt.
+ *
+ * A queue may run a request in the context of another attempt, or in none. So only the first request of
+ * a context is known to be its own. Any other may belong to each attempt at the same server.
+ *
+ * A program that never calls `run` has no subscription. Async contexts are tracked only while an
+ * attempt runs, because that slows down all promises before Node.js 24.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { subscribe } from 'node:diagnostics_channel';
+import type { ClientRequest, IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import { bindAsyncContext } from '../../common/lib/async/async-context.js';
+import { formatHostPort } from '../../common/lib/net/address.js';
+import { IS_BUN, IS_DENO } from '../../common/lib/runtime.js';
+import { hasPort, isSameHost } from '../../common/model/connect-target.js';
+import type { Instance } from '../../common/model/instance.js';
+
+interface Target {
+  readonly host: string;
+  readonly port: number | undefined;
+  readonly path: string;
+}
+
+interface ServerAttempts {
+  count: number;
+  /** The attempts that have no request to the server yet, oldest first. */
+  readonly withoutRequest: Set<RequestObserver>;
+  /** The number of requests that were sent to the server, and may belong to any attempt. */
+  ambiguousSends: number;
+}
+
+/** Receives the progress of one request. */
+interface RequestListener {
+  onSent(): void;
+  onFailed(): void;
+  onResponse(status: number): void;
+}
+
+const toServerKey = ({ host, port }: Target): string => `${host} ${port}`;
+
+const storage = new AsyncLocalStorage<RequestObserver>();
+/** The attempts in progress, by the host and port of their instance. */
+const attemptsByServer = new Map<string, ServerAttempts>();
+let isSubscribed = false;
+
+export class RequestObserver {
+  /** True if a request to the instance has failed. Unless `hasSent`, it found no connection. */
+  hasFailed = false;
+  /** The first 5xx status from the instance, or else the latest status. */
+  status: number | undefined;
+  readonly #instance: Instance;
+  readonly #serverKey: string;
+  #server: ServerAttempts | undefined;
+  #ambiguousSendsAtStart = 0;
+  #hasSent = false;
+  #onResponse: (() => void) | undefined;
+  /** The attempt of another `run` from whose function this one was called. */
+  #parent: RequestObserver | undefined;
+
+  constructor(instance: Instance, onResponse: () => void) {
+    this.#instance = instance;
+    this.#serverKey = toServerKey(
+      parseTarget(`http://${formatHostPort(instance.address, instance.port)}`),
+    );
+    this.#onResponse = onResponse;
+  }
+
+  /** True if a request of this attempt may have been written to the instance. */
+  get hasSent(): boolean {
+    return this.#hasSent || (this.#server?.ambiguousSends ?? 0) > this.#ambiguousSendsAtStart;
+  }
+
+  /** Attributes a new request. Returns undefined if it concerns no attempt. */
+  static onRequest(target: Target): RequestListener | undefined {
+    const inContext = storage.getStore();
+    const server = attemptsByServer.get(toServerKey(target));
+    if (inContext === undefined && server === undefined) return undefined;
+    const owner = inContext?.findAttemptAt(server);
+    const isFirst = owner !== undefined && server!.withoutRequest.delete(owner);
+    const [oldest] = owner === undefined && server !== undefined ? server.withoutRequest : [];
+    if (oldest !== undefined) server!.withoutRequest.delete(oldest);
+    return {
+      onSent: () => {
+        if (server !== undefined && !isFirst) server.ambiguousSends++;
+        inContext?.onSent(target);
+      },
+      onFailed: () => inContext?.onFailed(target),
+      onResponse: (status) => (oldest ?? inContext)?.onResponse(target, status),
+    };
+  }
+
+  findAttemptAt(server: ServerAttempts | undefined): RequestObserver | undefined {
+    const isActive = this.#onResponse !== undefined;
+    if (isActive && server !== undefined && this.#server === server) return this;
+    return this.#parent?.findAttemptAt(server);
+  }
+
+  /** Calls `fn`, and observes the requests of its async context until `end` is called. */
+  observe<T>(fn: () => T): T {
+    if (!isSubscribed) subscribeToRequests();
+    const server = attemptsByServer.get(this.#serverKey) ?? {
+      count: 0,
+      withoutRequest: new Set(),
+      ambiguousSends: 0,
+    };
+    attemptsByServer.set(this.#serverKey, server);
+    server.count++;
+    server.withoutRequest.add(this);
+    this.#server = server;
+    this.#ambiguousSendsAtStart = server.ambiguousSends;
+    this.#parent = storage.getStore();
+    return storage.run(this, fn);
+  }
+
+  /** Sockets and timers can retain an observer for any time, so it drops its references. */
+  end(): void {
+    const server = this.#server!;
+    this.#hasSent = this.hasSent;
+    this.#onResponse = this.#parent = this.#server = undefined;
+    server.withoutRequest.delete(this);
+    if (--server.count === 0) attemptsByServer.delete(this.#serverKey);
+    if (attemptsByServer.size === 0) storage.disable();
+  }
+
+  onSent(target: Target): void {
+    if (this.#isInstance(target)) this.#hasSent = true;
+    this.#parent?.onSent(target);
+  }
+
+  onFailed(target: Target): void {
+    if (this.#isInstance(target)) this.hasFailed = true;
+  }
+
+  /** Services can share a server, so a status belongs to the innermost attempt with its base path. */
+  onResponse(target: Target, status: number): void {
+    this.onSent(target);
+    if (status < 200) return;
+    if (!this.#isInstance(target) || !isUnderBasePath(target.path, this.#instance))
+      return this.#parent?.onResponse(target, status);
+    if ((this.status ?? 0) < 500) this.status = status;
+    this.#onResponse?.();
+  }
+
+  #isInstance({ host, port }: Target): boolean {
+    return hasPort(this.#instance, port) && isSameHost(host, this.#instance.address);
+  }
+}
+
+function isUnderBasePath(path: string, { basePath }: Instance): boolean {
+  const base = basePath.replace(/^\/+|\/+$/g, '');
+  return base === '' || `${path.split('?', 1)[0]}/`.startsWith(`/${encodeURI(base)}/`);
+}
+
+/** A subscriber that throws would end the process, so an invalid URL is a target without a port. */
+function parseTarget(url: string, path?: string): Target {
+  try {
+    const { hostname, port, protocol, pathname } = new URL(url);
+    const host = hostname.startsWith('[') ? hostname.slice(1, -1) : hostname;
+    const defaultPort = protocol === 'https:' ? 443 : 80;
+    return { host, port: Number(port) || defaultPort, path: path ?? pathname };
+  } catch {
+    return { host: '', port: undefined, path: '' };
+  }
+}
+
+function subscribeToRequests(): void {
+  isSubscribed = true;
+  subscribeToUndici();
+  subscribeToNodeHttp();
+  subscribeToSockets();
+  if (IS_BUN || IS_DENO) wrapGlobalFetch();
+}
+
+interface UndiciMessage {
+  readonly request: { readonly origin: string | URL; readonly path: string };
+  readonly response: { readonly statusCode: number };
+}
+
+/** Only the creation of a request is in its caller's context. The rest is in that of its socket. */
+function subscribeToUndici(): void {
+  const requests = new WeakMap<object, RequestListener>();
+  const on = (name: string, listener: (message: UndiciMessage) => void): void =>
+    subscribe(`undici:${name}`, (message) => listener(message as UndiciMessage));
+  on('request:create', ({ request }) => {
+    if (attemptsByServer.size === 0) return;
+    const listener = RequestObserver.onRequest(parseTarget(String(request.origin), request.path));
+    if (listener !== undefined) requests.set(request, listener);
+  });
+  on('client:sendHeaders', ({ request }) => requests.get(request)?.onSent());
+  on('request:headers', ({ request, response }) =>
+    requests.get(request)?.onResponse(response.statusCode),
+  );
+  on('request:error', ({ request }) => requests.get(request)?.onFailed());
+}
+
+/** A connection that the function has opened to its instance may have carried any protocol. */
+function subscribeToSockets(): void {
+  subscribe('net.client.socket', (message) => {
+    const { socket } = message as { readonly socket: Socket };
+    const observer = storage.getStore();
+    if (observer === undefined) return;
+    let name: string | undefined;
+    socket.once('lookup', (_error, _address, _family, host) => {
+      name = host;
+    });
+    socket.once('connect', () => {
+      const { remoteAddress = '', remotePort: port } = socket;
+      observer.onSent({ host: name ?? remoteAddress, port, path: '' });
+    });
+  });
+}
+
+interface NodeMessage {
+  readonly request: ClientRequest;
+  readonly response: IncomingMessage;
+}
+
+/** A request starts when its body ends, which may be in another context or after the response. */
+function subscribeToNodeHttp(): void {
+  const listeners = new WeakMap<ClientRequest, RequestListener | undefined>();
+  subscribe('http.client.request.start', (message) => {
+    const { request } = message as NodeMessage;
+    if (attemptsByServer.size === 0) return;
+    const inContext = bindAsyncContext(() => {
+      const listener = RequestObserver.onRequest(getNodeTarget(request));
+      listeners.set(request, listener);
+      listener?.onSent();
+    });
+    // The port is known only once the socket has connected.
+    const onSocket = (socket: Socket): unknown =>
+      socket.pending ? socket.once('connect', inContext) : inContext();
+    if (request.socket) onSocket(request.socket);
+    else request.once('socket', onSocket);
+  });
+  subscribe('http.client.response.finish', (message) => {
+    const { request, response } = message as NodeMessage;
+    const status = response.statusCode!;
+    if (listeners.has(request)) listeners.get(request)?.onResponse(status);
+    else storage.getStore()?.onResponse(getNodeTarget(request), status);
+  });
+}
+
+/** A request to a forward proxy has its URL as its path. */
+function getNodeTarget({ host, path, socket }: ClientRequest): Target {
+  return /^https?:/.test(path) ? parseTarget(path) : { host, port: socket?.remotePort, path };
+}
+
+/** The `fetch` of Deno and of older versions of Bun publishes nothing. */
+function wrapGlobalFetch(): void {
+  const apply = (original: typeof fetch, self: unknown, args: unknown[]): Promise<Response> => {
+    const observer = storage.getStore();
+    const result: Promise<Response> = Reflect.apply(original, self, args);
+    if (observer === undefined) return result;
+    return Promise.resolve(result).then((response) => {
+      // A test's replacement for `fetch` may return anything.
+      if (response instanceof Response)
+        observer.onResponse(parseTarget(response.url), response.status);
+      return response;
+    });
+  };
+  Reflect.set(globalThis, 'fetch', new Proxy(fetch, { apply }));
+}

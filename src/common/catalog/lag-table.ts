@@ -1,0 +1,91 @@
+/** The recent lags of each service's readers. A lag counts until its life ends. */
+import type { Clock } from '../lib/environment.js';
+import { POLLER_IDLE_TIMEOUT_MS } from '../model/limits.js';
+import type { Lag, LagScope } from '../model/reader-lag.js';
+
+/** Beyond this many services, a lag is stored for all services of its namespace. */
+export const LAGGING_SERVICES_MAX = 10_000;
+/** Of the lags that end within one such period, only the longest is kept. */
+const PERIOD_MS = POLLER_IDLE_TIMEOUT_MS / 4;
+const READER_CHARACTERS_MAX = 160;
+
+interface Entry {
+  readonly lag: Lag;
+  readonly untilMs: number;
+}
+
+export class LagTable {
+  readonly #clock: Pick<Clock, 'nowMs'>;
+  /** Longest first. A shorter lag is kept only if it outlives the longer ones. */
+  readonly #entries = new Map<string, readonly Entry[]>();
+
+  constructor(clock: Pick<Clock, 'nowMs'>) {
+    this.#clock = clock;
+  }
+
+  merge(lag: Lag): void {
+    const isFull = this.#entries.size >= LAGGING_SERVICES_MAX && !this.#entries.has(toKey(lag));
+    const service = isFull ? undefined : lag.service;
+    const reader = lag.reader.slice(0, READER_CHARACTERS_MAX).toWellFormed();
+    const nowMs = this.#clock.nowMs();
+    const untilMs = nowMs + Math.min(lag.ttlMs, POLLER_IDLE_TIMEOUT_MS);
+    const entry = { lag: { ...lag, service, reader }, untilMs };
+    const key = toKey(entry.lag);
+    const candidates = [entry, ...(this.#entries.get(key) ?? [])]
+      .filter((it) => it.untilMs > nowMs)
+      .sort((a, b) => b.lag.lagMs - a.lag.lagMs || b.untilMs - a.untilMs);
+    let lastPeriod = Number.NEGATIVE_INFINITY;
+    const kept = candidates.filter((it) => {
+      const period = Math.floor(it.untilMs / PERIOD_MS);
+      const isLater = period > lastPeriod;
+      if (isLater) lastPeriod = period;
+      return isLater;
+    });
+    this.#entries.set(key, kept);
+  }
+
+  /** Returns the longest lag among the readers of the service, and those of all services. */
+  findLongest(root: string, service: string, scopes: readonly LagScope[]): Lag | undefined {
+    return scopes
+      .flatMap((scope) => [
+        toKey({ root, service, scope }),
+        toKey({ root, service: undefined, scope }),
+      ])
+      .flatMap((key) => this.#list(key))
+      .sort((a, b) => b.lagMs - a.lagMs)[0];
+  }
+
+  /** Returns the lags of each service and scope, longest first, and forgets those that have ended. */
+  sweep(): (readonly Lag[])[] {
+    const groups: (readonly Lag[])[] = [];
+    for (const key of this.#entries.keys()) {
+      const lags = this.#list(key);
+      if (lags.length === 0) this.#entries.delete(key);
+      else groups.push(lags);
+    }
+    return groups;
+  }
+
+  /** Removes and returns up to `countMax` lags, beginning with the services that came first. */
+  take(countMax: number): Lag[] {
+    const taken: Lag[] = [];
+    for (const key of this.#entries.keys()) {
+      const lags = this.#list(key);
+      if (taken.length + lags.length > countMax) break;
+      taken.push(...lags);
+      this.#entries.delete(key);
+    }
+    return taken;
+  }
+
+  #list(key: string): Lag[] {
+    const nowMs = this.#clock.nowMs();
+    return (this.#entries.get(key) ?? [])
+      .map(({ lag, untilMs }) => ({ ...lag, ttlMs: Math.floor(untilMs - nowMs) }))
+      .filter(({ ttlMs }) => ttlMs > 0);
+  }
+}
+
+function toKey({ root, service = '', scope }: Pick<Lag, 'root' | 'service' | 'scope'>): string {
+  return `${scope}/${root}/${service}`;
+}

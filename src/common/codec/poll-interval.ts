@@ -1,0 +1,55 @@
+/** Converts a lag to and from the messages that name its service and its scope in one string. */
+import { POLLER_IDLE_TIMEOUT_MS } from '../model/limits.js';
+import { extractNamespaceRoot, qualifyName } from '../model/namespace.js';
+import type { PollerDelay } from '../model/peer-messages.js';
+import type { Lag } from '../model/reader-lag.js';
+
+export interface PollInterval {
+  readonly service: string;
+  readonly intervalMs: number;
+  readonly ttlMs: number;
+  readonly isLocal: boolean;
+  readonly reader: string;
+}
+
+const NAMED_REGION_SUFFIX = '@*';
+
+/** Returns one or two messages. They do not have the namespace, which is that of their stream. */
+export function toPollIntervals({
+  service = '',
+  scope,
+  lagMs,
+  ttlMs,
+  reader,
+}: Lag): PollInterval[] {
+  const poll = { service, intervalMs: lagMs, ttlMs, isLocal: scope === 'local', reader };
+  return scope === 'named' ? [poll, { ...poll, service: service + NAMED_REGION_SUFFIX }] : [poll];
+}
+
+export function fromPollInterval(
+  { service, intervalMs, ttlMs, isLocal, reader }: PollInterval,
+  root: string,
+): Lag {
+  const isNamed = service.endsWith(NAMED_REGION_SUFFIX);
+  return {
+    root,
+    service: (isNamed ? service.slice(0, -NAMED_REGION_SUFFIX.length) : service) || undefined,
+    scope: isNamed ? 'named' : isLocal ? 'local' : 'default',
+    lagMs: intervalMs,
+    ttlMs: ttlMs || POLLER_IDLE_TIMEOUT_MS,
+    reader: reader || 'a polling client',
+  };
+}
+
+export function toPollerDelays(lag: Lag): PollerDelay[] {
+  return toPollIntervals(lag).map(({ service }) => ({
+    service: qualifyName(lag.root, service),
+    needsMs: lag.lagMs,
+  }));
+}
+
+export function fromPollerDelay({ service, needsMs }: PollerDelay): Lag {
+  const name = service.slice(service.indexOf('/') + 1);
+  const poll = { service: name, intervalMs: needsMs, ttlMs: 0, isLocal: false, reader: '' };
+  return fromPollInterval(poll, extractNamespaceRoot(service));
+}

@@ -1,0 +1,7 @@
+/** The cluster versions (`cluster-version.ts`) at which access control has changed. */
+
+/** The cluster version from which members can enforce access control without an administrator. */
+export const INITIAL_ENFORCEMENT_VERSION = 14;
+
+/** The cluster version from which a client without an identity cannot declare one as its name. */
+export const ANONYMOUS_ACTOR_VERSION = 14;

@@ -1,0 +1,136 @@
+/** Tests which clusters enforce access control without being asked to, from another machine. */
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, type TestContext, test } from 'vitest';
+import { createFileDisk } from '../../../src/server/storage/file-disk.js';
+import { readIdentity, writeIdentity } from '../../../src/server/storage/member-identity.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import { describeMissingNamespaceSupport, Hosts } from '../../support/network/hosts.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/security/credentials.js';
+import { Program } from '../../support/system/languages.js';
+
+const ADDRESS = '10.0.0.1';
+const ONE_MEMBER = `--initial-members r1=${ADDRESS}:8656`;
+const toPorts = (n: number) => `--client-port ${n}8655 --peer-port ${n}8656 --http-port ${n}8657`;
+
+async function setUp(context: TestContext) {
+  skipIfMissing(context, describeMissingNamespaceSupport());
+  const dir = temporaryDirectory();
+  const hosts = new Hosts();
+  onTestFinished(() => hosts.close());
+  hosts.add('member', `${ADDRESS}/24`);
+  hosts.add('visitor', '10.0.0.2/24');
+  const ca = await mintAuthority('rollcall', 1);
+  const { cert, key } = await issueMemberCertificate(ca, 'any', {
+    cluster: 'rollcall',
+    hosts: [ADDRESS],
+  });
+  for (const [name, text] of Object.entries({ 'ca.crt': ca.cert, crt: cert, key }))
+    writeFileSync(join(dir, name), text, { mode: 0o600 });
+  const start = (host: string, line: string) => {
+    const enter = ['ip', 'netns', 'exec', hosts.getNamespaceName(host)];
+    const env = { PATH: process.env.PATH, HOME: dir };
+    const program = new Program([...enter, process.execPath, MAIN, ...line.split(' ')], dir, env);
+    onTestFinished(() => program.kill());
+    return program;
+  };
+  const run = async (host: string, line: string) => {
+    const program = start(host, line);
+    await program.ended;
+    return `${program.lines.join('\n')}\n${program.stderr}`;
+  };
+  const serve = async (name: string, flags: string) => {
+    const tls = '--tls-cert crt --tls-key key --tls-ca ca.crt';
+    const member = start('member', `serve --name ${name} --data-dir ${name} ${tls} ${flags}`);
+    await member.until(/^ready/, 0, WAIT_TIMEOUT_MS);
+    return member;
+  };
+  const connection = (port: number) => `--endpoints ${ADDRESS}:${port} --ca ca.crt`;
+  const visit = (line: string, port = 8655) => run('visitor', `${line} ${connection(port)}`);
+  const asOwner = (line: string) =>
+    run('member', `${line} ${connection(8655)} --token-file r1/owner.token`);
+  return { dir, run, serve, visit, asOwner };
+}
+
+const untilLogged = (member: Program, event: string) =>
+  expect.poll(() => member.stderr, { timeout: WAIT_TIMEOUT_MS }).toContain(`"${event}"`);
+
+test('a new cluster denies other machines, and logs a command that creates its administrator', async (context) => {
+  const { dir, run, serve, visit } = await setUp(context);
+  const flags = `--listen ${ADDRESS} ${ONE_MEMBER}`;
+  const member = await serve('r1', flags);
+  for (const line of ['tree create /a', 'backup save all', 'access token create x --role admin'])
+    expect(await visit(line), line).toContain('DENIED');
+  await untilLogged(member, 'access.no_admin');
+  const [, command] = /on this machine: rollcall ([^"]+)/.exec(member.stderr)!;
+  const [token] = /^rct_[\w.-]{49}/.exec(await run('member', command!))!;
+  writeFileSync(join(dir, 'admin.token'), token, { mode: 0o600 });
+  await member.kill();
+  const restarted = await serve('r1', flags);
+  await expect
+    .poll(() => visit('access mode --token-file admin.token'), { timeout: WAIT_TIMEOUT_MS })
+    .toMatch(/^enforce/);
+  expect(restarted.stderr).not.toMatch(/"access\.no/);
+});
+
+test('a crash before the first election does not leave the cluster open', async (context) => {
+  const { dir, serve, visit } = await setUp(context);
+  const flags = `--listen ${ADDRESS} ${ONE_MEMBER}`;
+  await (await serve('r1', `${flags} --insecure`)).kill();
+  // The bootstrap has written this field, and the log has no mode yet.
+  const disk = createFileDisk(join(dir, 'r1'));
+  await writeIdentity(disk, { ...(await readIdentity(disk))!, isEnforcementPending: true });
+  await serve('r1', flags);
+  expect(await visit('tree create /a')).toContain('DENIED');
+  expect(await readIdentity(disk)).not.toHaveProperty('isEnforcementPending');
+});
+
+test('a restart, a join, a recovery and a restore keep a cluster open', async (context) => {
+  const { dir, run, serve, visit } = await setUp(context);
+  const flags = `--listen ${ADDRESS} ${ONE_MEMBER}`;
+  const expectOpen = async (member: Program, port?: number) => {
+    expect(await visit('access mode', port)).toMatch(/^open/);
+    await untilLogged(member, 'access.not_enforced');
+  };
+  const first = await serve('r1', `${flags} --insecure`);
+  await visit('status --wait --timeout 1m');
+  expect(await visit('backup save all')).not.toContain('error');
+  await first.kill();
+  const restarted = await serve('r1', flags);
+  await expectOpen(restarted);
+  const joined = await serve('r2', `--listen ${ADDRESS} ${toPorts(2)} --join ${ADDRESS}:8656`);
+  await expectOpen(joined, 28655);
+  await Promise.all([restarted.kill(), joined.kill()]);
+  const tls = '--tls-cert crt --tls-key key --tls-ca ca.crt';
+  expect(await run('member', `recover r1 --to r1 --accept-data-loss ${tls}`)).not.toContain(
+    'error',
+  );
+  const recovered = await serve('r1', flags);
+  await expectOpen(recovered);
+  await recovered.kill();
+  rmSync(join(dir, 'r1'), { recursive: true });
+  expect(await run('member', 'backup restore all --to r1')).not.toContain('error');
+  await expectOpen(await serve('r1', flags));
+});
+
+test('enforcing lists the rules that were set without authentication, in all namespaces', async (context) => {
+  const { dir, serve, visit, asOwner } = await setUp(context);
+  await serve('r1', `--listen ${ADDRESS} ${ONE_MEMBER} --insecure`);
+  const saveToken = (name: string, output: string) =>
+    writeFileSync(join(dir, name), /^rct_.*/m.exec(output)![0], { mode: 0o600 });
+  saveToken('visitor.token', await visit('access token create visitor --role admin'));
+  await visit('access grant ip:10.0.0.2 operator --token-file visitor.token');
+  await visit('namespaces create staging');
+  await visit('--namespace staging access token create ci --role operator');
+  saveToken('ann.token', await asOwner('access token create ann --role admin'));
+  await visit('access token create --service web --token-file ann.token');
+  const output = await asOwner('access mode enforce');
+  expect(output.match(/^ {2}.*/gm)!.map((line) => line.replace(/by .* as/, 'by'))).toEqual([
+    '  grant to ip:10.0.0.2 (operator), set by token:visitor',
+    '  token visitor (admin), set by ip:10.0.0.2',
+    '  token ci in staging (operator), set by ip:10.0.0.2',
+  ]);
+});
