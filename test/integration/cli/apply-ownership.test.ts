@@ -31,7 +31,8 @@ const FIELDS = {
   Service: {
     files: `name policy minimum-healthy fields.overprovisioning fields.slowStartMs fields.subset
       fields.ejection fields.breaker fields.serviceBreaker fields.limits fields.retry fields.proxy
-      fields.boundedLoad fields.failover fields.failOpen fields.suspectTimeoutMs fields.expected`,
+      fields.boundedLoad fields.failover fields.failOpen fields.suspectTimeoutMs fields.expected
+      fields.minDrainWaitMs`,
     operations: 'fields.regions fields.regionMinimum',
   },
   Instance: {
