@@ -36,9 +36,13 @@ export function isOneOff({ Config }: Container): boolean {
   return Config.Labels['com.docker.compose.oneoff'] === 'True';
 }
 
-/** Podman's state `stopping` counts as ended. */
+/**
+ * A container that Podman is stopping counts as ended. Its status is `stopping`, or `running` since
+ * Podman 5.6, where only `Running` shows the stop. Docker sets `Running` also between restarts.
+ */
 export function hasEnded(container: Container | undefined): boolean {
-  return container?.State.Status !== 'running' && container?.State.Status !== 'paused';
+  const { Status, Running } = container?.State ?? {};
+  return Status !== 'paused' && !(Status === 'running' && Running);
 }
 
 /**

@@ -17,6 +17,7 @@ const CONTAINER = v.object({
   Name: v.string(),
   State: v.object({
     Status: v.string(),
+    Running: v.boolean(),
     StartedAt: v.string(),
     ExitCode: v.number(),
     Health: v.nullish(v.object({ Status: v.string() })),

@@ -187,6 +187,13 @@ test('a container that hangs and an invalid one do not affect the life cycle of 
   await poll(() => watcher.hasInvalidContainer).toBe(false);
 });
 
+test('a container leaves when its stop begins, although Podman 5.6 calls it running', async () => {
+  put({ ...docker.healthy, State: { ...podman.stopping.State, Status: 'running' } });
+  engine.emit({ ...docker.kill, Action: 'health_status' });
+  await waitForInspection();
+  expect(await agent.list()).toEqual([]);
+});
+
 test('an instance that an operator deregistered returns when its container restarts', async () => {
   await client.deregister('web', (await read())[0]!.id);
   await poll(() => agent.list()).toEqual([]);
