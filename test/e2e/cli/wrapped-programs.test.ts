@@ -436,6 +436,28 @@ describe('address of the wrapped program', () => {
   });
 });
 
+describe('a program that listens only on UDP', () => {
+  /** Binds its port on SIGUSR2, and prints every datagram. */
+  const SCRIPT = `
+    const socket = require('node:dgram').createSocket('udp4', () => console.log('datagram'));
+    process.on('SIGUSR2', () => socket.bind(process.env.PORT));
+    setInterval(() => {}, 60_000);
+    console.log('started');`;
+
+  it('is STARTING until it binds its port, gets no datagram, and keeps its ID from a second start', async () => {
+    const [port] = await freePorts(1);
+    const args = ['register', 'metrics', '--protocol', 'udp', '--port', `${port}`, '--'];
+    const first = processes.start(...args, process.execPath, '-e', SCRIPT);
+    await waitForLine(first, 'started');
+    await expect.poll(() => getInstanceState('metrics'), POLL_OPTIONS).toBe('STARTING');
+    first.kill('SIGUSR2');
+    await expect.poll(() => getInstanceState('metrics'), POLL_OPTIONS).toBe('UP');
+    const second = processes.start(...args, 'sleep', '600');
+    expect(await second.until(({ err }) => /ID is free|, rev /.exec(err)?.[0])).toBe('ID is free');
+    expect(first.lines).toEqual(['started']);
+  });
+});
+
 describe('a second start on a port that is open', () => {
   /** Starts a server under a generated ID, and returns a function that starts a copy. */
   async function startFirst(service: string) {

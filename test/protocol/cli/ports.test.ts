@@ -2,13 +2,17 @@
  * Tests the port helpers, which detect whether a port has a listener. Uses loopback sockets on
  * ports that the OS assigns.
  */
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, onTestFinished } from 'vitest';
 import {
   acceptsConnections,
   findFreePort,
   waitForOpenPort,
 } from '../../../src/cli/commands/register/arguments.js';
+import { receivesDatagrams } from '../../../src/cli/commands/register/udp-ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const HOST = '127.0.0.1';
 let server: Server | undefined;
@@ -50,3 +54,23 @@ it('waiting for an open port resolves to undefined when the wait is aborted', as
   controller.abort();
   expect(await waiting).toBeUndefined();
 });
+
+it.for([
+  ['127.0.0.1', ['127.0.0.1']],
+  ['0.0.0.0', ['127.0.0.1', '127.0.0.2']],
+  ['::1', ['::1']],
+  ['::ffff:127.0.0.1', ['127.0.0.1']],
+  ['::', ['127.0.0.1', '127.0.0.2', '::1']],
+] as const)(
+  'a UDP socket on %s receives the datagrams for %j',
+  async ([address, hosts], context) => {
+    skipIfMissing(context, process.platform === 'linux' ? undefined : 'needs Linux');
+    const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4').bind(0, address);
+    onTestFinished(() => void socket.close());
+    await once(socket, 'listening').catch(() => skipIfMissing(context, 'needs IPv6'));
+    const reached: string[] = [];
+    for (const host of ['127.0.0.1', '127.0.0.2', '::1'])
+      if (await receivesDatagrams(host, socket.address().port)) reached.push(host);
+    expect(reached).toEqual(hosts);
+  },
+);

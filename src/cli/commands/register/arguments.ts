@@ -20,11 +20,13 @@ import {
   parseTag,
 } from '../../option-parsers.js';
 import type { CheckFlags } from './checks.js';
+import { listUdpAddresses, receivesDatagrams } from './udp-ports.js';
 
 export interface RegisterFlags extends CheckFlags {
   readonly port?: number | 'auto';
   readonly id?: string;
   readonly advertise?: string;
+  readonly protocol?: string;
   readonly state?: api.InstanceState;
   readonly static?: true;
   readonly sessionTimeout?: number;
@@ -48,7 +50,7 @@ export const FIELD_OPTIONS: { readonly [Field in keyof RegistrationFields]: Opti
   ),
   protocol: createOption(
     '--protocol <name>',
-    'http, https, grpc, tcp, …; default: http',
+    'http, https, grpc, tcp, udp, …; default: http',
     parseProtocol,
   ),
   basePath: createOption(
@@ -114,7 +116,7 @@ export async function choosePort({
   service,
 }: RegisterInvocation): Promise<number> {
   if (typeof flags.port === 'number') return flags.port;
-  if (commandLine.length > 0) return findFreePort();
+  if (commandLine.length > 0) return findFreePort(flags.protocol);
   const message = flags.port === 'auto' ? '--port auto needs a COMMAND' : 'missing port';
   throw new UsageError(
     message,
@@ -169,7 +171,14 @@ const POLL_INTERVAL_MS = 100;
  * Returns a port that is currently free on all interfaces. It is not reserved, so COMMAND should
  * bind it soon.
  */
-export function findFreePort(): Promise<number> {
+export async function findFreePort(protocol?: string): Promise<number> {
+  let port = await findFreeTcpPort();
+  while (protocol === 'udp' && (await listUdpAddresses(port))?.length)
+    port = await findFreeTcpPort();
+  return port;
+}
+
+function findFreeTcpPort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer();
     server.once('error', reject);
@@ -182,22 +191,28 @@ export function findFreePort(): Promise<number> {
 }
 
 /**
- * Polls until one of the hosts accepts connections on the port, and returns that host. Returns
+ * Polls until a server listens on the port of one of the hosts, and returns that host. Returns
  * undefined if `signal` aborts first.
  */
 export async function waitForOpenPort(
   hosts: readonly string[],
   port: number,
   signal: AbortSignal,
+  isListening = acceptsConnections,
 ): Promise<string | undefined> {
   while (!signal.aborted) {
-    const isOpen = await Promise.all(hosts.map((host) => acceptsConnections(host, port)));
+    const isOpen = await Promise.all(hosts.map((host) => isListening(host, port)));
     if (signal.aborted) return undefined;
     const openHost = hosts.find((_, i) => isOpen[i]);
     if (openHost !== undefined) return openHost;
     await sleep(POLL_INTERVAL_MS, undefined, { signal }).catch(() => {});
   }
   return undefined;
+}
+
+/** Returns the function that tests whether a server of a protocol listens on an address. */
+export function getListeningTest(protocol: string): typeof acceptsConnections {
+  return protocol === 'udp' ? receivesDatagrams : acceptsConnections;
 }
 
 export async function acceptsConnections(host: string, port: number): Promise<boolean> {

@@ -37,6 +37,7 @@ import {
   acceptsConnections,
   choosePort,
   FIELD_OPTIONS,
+  getListeningTest,
   type RegisterArgs,
   type RegisterFlags,
   type RegisterInvocation,
@@ -46,12 +47,14 @@ import {
   waitForOpenPort,
 } from './arguments.js';
 import { toPeriodicChecks } from './checks.js';
+import { listUdpAddresses } from './udp-ports.js';
 
 const HELP = `
 With COMMAND: it gets its port in $PORT; without --port a free one is picked. It starts even if the cluster
 is unreachable, and is registered as soon as the cluster responds. It does not start if the cluster rejects the
 registration, for example because the ID is in use. The instance is STARTING until the port accepts
-connections. If the port is already open and a live registration has the ID, COMMAND starts, but is registered
+connections; with --protocol udp, until it is bound (on Linux; elsewhere it is UP at once).
+If the port is already open and a live registration has the ID, COMMAND starts, but is registered
 only once the ID is free, unless you specify --takeover.
 Signals are forwarded to COMMAND; SIGINT and SIGTERM only after the instance is DRAINING and its callers know.
 That takes up to 20 s if some poll, so raise a process manager's stop timeout of 10 s to at least 30 s.
@@ -433,7 +436,7 @@ async function deregisterWithTimeout(registration: Registration): Promise<void> 
 /** Reports the server's health to the catalog until `signal` aborts. Never rejects. */
 type HealthReporter = (registration: Registration, signal: AbortSignal) => Promise<void>;
 
-type ListenAddress = Pick<Instance, 'address' | 'port'>;
+type ListenAddress = Pick<Instance, 'address' | 'port' | 'protocol'>;
 
 const LOOPBACK_ADDRESSES = ['127.0.0.1', '::1'];
 const RETRY_MS = 250;
@@ -447,7 +450,8 @@ const SLOW_START_WARNING_MS = 5_000;
  * Returns whether a program on this machine listens on the port. An address of another machine, as
  * behind NAT, is not probed, because its timeout would delay the start.
  */
-async function isPortOpen({ address, port }: RegisterArgs['target']): Promise<boolean> {
+async function isPortOpen({ address, port, protocol }: RegisterArgs['target']): Promise<boolean> {
+  if (protocol === 'udp') return ((await listUdpAddresses(port)) ?? []).length > 0;
   const hosts = new Set([...LOOPBACK_ADDRESSES, ...systemHostNetwork.addresses()]);
   if (address !== undefined && isLoopback(address)) hosts.add(address);
   const results = await Promise.all([...hosts].map((host) => acceptsConnections(host, port)));
@@ -455,7 +459,7 @@ async function isPortOpen({ address, port }: RegisterArgs['target']): Promise<bo
 }
 
 /**
- * Returns a reporter that marks the instance UP once its port accepts connections. Loopback is
+ * Returns a reporter that marks the instance UP once its server listens. Loopback is
  * probed too, because the registered address may be unreachable from this machine (NAT).
  * `hasExplicitAddress` says whether the user specified the address. `getListenAddress` maps the
  * advertised instance to the address on which the server listens.
@@ -465,22 +469,21 @@ function createPortReporter(
   getListenAddress: (instance: Instance) => ListenAddress,
 ): HealthReporter {
   return async (registration, signal) => {
-    const { address, port } = getListenAddress(registration.instance);
+    const { address, port, protocol } = getListenAddress(registration.instance);
+    const isListening = getListeningTest(protocol);
     const hosts = [...new Set([address, ...LOOPBACK_ADDRESSES])];
     const doneController = new AbortController();
     void warnIfSlowToListen(
       registration,
-      { hosts, port },
+      { hosts, port, protocol },
       AbortSignal.any([signal, doneController.signal]),
     );
-    const firstOpenHost = await waitForOpenPort(hosts, port, signal);
+    const firstOpenHost = await waitForOpenPort(hosts, port, signal, isListening);
     doneController.abort();
     if (firstOpenHost === undefined) return;
     // Probe the registered address again: the server may have started listening between two probes.
     const listeningHost =
-      firstOpenHost === address || (await acceptsConnections(address, port))
-        ? address
-        : firstOpenHost;
+      firstOpenHost === address || (await isListening(address, port)) ? address : firstOpenHost;
     const shouldChangeAddress =
       listeningHost !== address && isLoopback(address) && !hasExplicitAddress;
     if (!shouldChangeAddress && listeningHost !== address)
@@ -497,11 +500,16 @@ function createPortReporter(
 
 async function warnIfSlowToListen(
   registration: Registration,
-  { hosts, port }: { readonly hosts: readonly string[]; readonly port: number },
+  { hosts, port, protocol }: Omit<ListenAddress, 'address'> & { readonly hosts: readonly string[] },
   signal: AbortSignal,
 ): Promise<void> {
   await sleep(SLOW_START_WARNING_MS, undefined, { signal }).catch(() => {});
   if (signal.aborted) return;
+  const addressHint = 'if it listens on another address, specify it with --address';
+  if (protocol === 'udp') {
+    const text = `is still STARTING: UDP port ${port} is not bound on ${hosts.join(', ')}`;
+    return logRegistration(registration, `${text}; ${addressHint}`);
+  }
   const { findConnectError } = await import('../../../common/health/probes/probe.js');
   const probes = hosts.map(async (host) => {
     const probeError = await findConnectError({ host, port }, SLOW_START_WARNING_MS, signal);
@@ -509,8 +517,7 @@ async function warnIfSlowToListen(
   });
   const probeResults = (await Promise.all(probes)).join(', ');
   if (signal.aborted) return;
-  const hint =
-    'if it listens on another address, specify it with --address; callers cannot reach a Unix socket';
+  const hint = `${addressHint}; for UDP, add --protocol udp; callers cannot reach a Unix socket`;
   logRegistration(
     registration,
     `is still STARTING: port ${port} does not accept connections (${probeResults}); ${hint}`,
@@ -524,10 +531,10 @@ async function warnIfSlowToListen(
 function warnIfUnreachable(registration: Registration, listeningHost: string): void {
   const { address } = registration.instance;
   if (isLoopback(address)) {
-    const text = `accepts connections on ${listeningHost}, but not on its registered address ${address}`;
+    const text = `listens on ${listeningHost}, but not on its registered address ${address}`;
     logRegistration(registration, `${text}; register it with --address ${listeningHost}`);
   } else if (systemHostNetwork.addresses().includes(address)) {
-    const text = `accepts connections only on ${listeningHost}: callers on other machines cannot reach it at ${address}`;
+    const text = `listens only on ${listeningHost}: callers on other machines cannot reach it at ${address}`;
     logRegistration(registration, `${text}; make it listen on 0.0.0.0`);
   }
 }
