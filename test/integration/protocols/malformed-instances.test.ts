@@ -22,7 +22,8 @@ import { instance } from '../../support/builders/instance.js';
 import { toServiceNode } from '../../support/builders/release.js';
 import { createLease } from '../../support/protocols/response-lease.js';
 
-const SPLIT = { tag: 'version', value: '2', oldValues: [''], weight: 50, seed: 's' };
+/** Its share is large enough for the two malformed instances to be listed. */
+const SPLIT = { tag: 'version', value: '2', oldValues: [''], weight: 70, seed: 's' };
 const VALID_INSTANCE = instance({ service: 'web', id: 'good', address: '10.0.0.1' });
 
 const name = fc.constantFrom('__proto__', 'constructor', 'consul', 'eureka', '@class', 'a b');

@@ -39,10 +39,12 @@ test('a delta does not list an instance as DELETED once it has registered again'
 test('a member that was never polled lists an expired instance as DELETED for three minutes', async () => {
   const { eureka, harness } = await startEurekaMember();
   await eureka.register({ leaseInfo: { durationInSecs: 20 } });
+  // Without a healthy instance, the expired one would be served as a suspect.
+  await eureka.register({ instanceId: 'b', leaseInfo: { durationInSecs: 600 } });
   await harness.time.advance(190_000);
-  expect(await fetchActions(eureka)).toEqual(['DELETED WEB/a']);
+  expect(await fetchActions(eureka)).toEqual(['ADDED WEB/b', 'DELETED WEB/a']);
   await harness.time.advance(20_000);
-  expect(await fetchActions(eureka)).toEqual([]);
+  expect(await fetchActions(eureka)).toEqual(['ADDED WEB/b']);
 });
 
 test('a delta lists an instance as DELETED when a traffic split hides it', async () => {
