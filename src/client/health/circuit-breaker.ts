@@ -129,6 +129,11 @@ export class CircuitBreaker {
     this.#openUntilMs = untilMs;
   }
 
+  /** Ends the open period of an ejection no later than the breaker's own backoff would. */
+  limitOpenPeriod(nowMs: number): void {
+    this.#openUntilMs = Math.min(this.#openUntilMs, nowMs + this.#drawOpenMs(this.#openCount));
+  }
+
   /** Closes the breaker without probes. Calls that are in flight do not count. */
   reset(nowMs: number): void {
     this.#close(nowMs);
@@ -206,15 +211,18 @@ export class CircuitBreaker {
   }
 
   #open(reason: string, nowMs: number): BreakerChange {
-    const { openMs, maxOpenMs } = this.#config;
+    const { maxOpenMs } = this.#config;
     const wasClosedForLong = this.state === 'CLOSED' && nowMs - this.#closedAtMs >= maxOpenMs;
     if (wasClosedForLong) this.#openCount = 0;
-    const backoff = { baseMs: openMs, maxMs: maxOpenMs };
     this.state = 'OPEN';
-    if (nowMs >= this.#openUntilMs)
-      this.#openUntilMs = nowMs + equalJitterDelayMs(backoff, this.#openCount++, this.#random);
+    if (nowMs >= this.#openUntilMs) this.#openUntilMs = nowMs + this.#drawOpenMs(this.#openCount++);
     this.#probeStartTimes = [];
     return { state: 'OPEN', reason };
+  }
+
+  #drawOpenMs(openCount: number): number {
+    const { openMs, maxOpenMs } = this.#config;
+    return equalJitterDelayMs({ baseMs: openMs, maxMs: maxOpenMs }, openCount, this.#random);
   }
 
   #close(nowMs: number): BreakerChange {

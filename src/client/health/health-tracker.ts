@@ -335,6 +335,7 @@ export class HealthTracker {
     if (record.isTrippedByEjection && this.#outlierDetector?.eject(record, nowMs) === true)
       return this.#onEjected(record, reason);
     if (this.#config.breaker === undefined) return this.#resetBreaker(record, nowMs);
+    if (record.isTrippedByEjection) record.breaker!.limitOpenPeriod(nowMs);
     record.isTrippedByEjection = false;
     clearCounts(record);
     this.#report(record, 'opened', reason);
