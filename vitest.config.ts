@@ -43,7 +43,11 @@ function project(folder: Folder, seed: number) {
     setupFiles: rules.processes ? [] : ['test/support/runner/tier-setup.ts'],
     provide: { folder, seed },
     isolate: rules.processes,
-    execArgv: seed === FIXED_SEED ? SHORT_TEST_FLAGS : [],
+    // Many tests provoke the SDK's warnings, which would bury the results.
+    execArgv: [
+      '--disable-warning=RollcallWarning',
+      ...(seed === FIXED_SEED ? SHORT_TEST_FLAGS : []),
+    ],
     // Retry only under scripts/test.mjs, whose report checks and prints every retry.
     retry: isBuilt && rules.realTime ? { count: 1, condition: TIMED_OUT } : 0,
     // In-process tests often wait for a disk or a timer, so they can use more workers. Slow tests
