@@ -25,6 +25,7 @@ const JAVA_GRPC = [
   'libgeronimo-annotation-1.3-spec-java',
   'libgoogle-gson-java',
 ];
+const PODMAN = ['iptables', 'podman', 'runc', 'netavark', 'busybox-static'];
 const ZOOKEEPER = [
   'zookeeper',
   'libzookeeper-java',
@@ -55,13 +56,13 @@ export const SLICES = {
     debian: ['iproute2', 'golang-go', 'default-jdk-headless', 'redis-server', 'systemd'],
   },
   'compat/callers': {
-    debian: [...JAVA, 'golang-go', 'iproute2', 'haproxy', 'nginx-light', 'curl'],
+    debian: [...JAVA, ...PODMAN, 'golang-go', 'iproute2', 'haproxy', 'nginx-light', 'curl'],
   },
   'compat/consul': { debian: ['golang-go'] },
   'compat/consul-locks': { debian: ['iproute2'] },
   'compat/consul-migration': { debian: ['iproute2', 'systemd', 'curl', 'jq'] },
   'compat/containers': {
-    debian: ['iproute2', 'iptables', 'podman', 'runc', 'netavark', 'docker.io', 'busybox-static'],
+    debian: [...PODMAN, 'iproute2', 'docker.io'],
   },
   'compat/eureka': { debian: [...JAVA, 'prometheus'] },
   'compat/frameworks': { debian: [...JAVA, 'golang-go', 'nginx-light', 'caddy', 'curl'] },

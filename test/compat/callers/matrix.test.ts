@@ -9,7 +9,8 @@ import { expect, test } from 'vitest';
 import { printProgress, recordMeasurement } from '../../support/fault-injection/drill.js';
 import { COMPILE_TIMEOUT_MS } from '../../support/system/languages.js';
 import { CALLERS, type Caller, SERVICES, type Service } from './callers.js';
-import { type Call, Site } from './site.js';
+import type { Call } from './network.js';
+import { Site } from './site.js';
 import { SITUATIONS, type Situation } from './situations.js';
 import { type DelaysMs, isTested, removeTimes, replaceTables } from './tables.js';
 
@@ -36,7 +37,7 @@ class Cell {
   constructor(site: Site, caller: Caller, situation: Situation) {
     this.caller = caller;
     this.#situation = situation;
-    this.#log = site.calls.get(caller.name)!;
+    this.#log = site.network.calls.get(caller.name)!;
     this.#start = this.#log.length;
     const { servers } = caller.limits?.[situation.name] ?? situation;
     this.#expected = servers.length === 0 ? ['failed'] : servers;

@@ -88,7 +88,7 @@ export const SITUATIONS: readonly Situation[] = [
   {
     name: 'Idle version',
     change: async (site, service) => {
-      await site.run(`split ${service} build=2 --weight 0`);
+      await site.network.run(`split ${service} build=2 --weight 0`);
       await site.start(service, 8, { build: 2 });
       await site.start(service, 7);
     },
@@ -99,7 +99,7 @@ export const SITUATIONS: readonly Situation[] = [
   {
     name: 'Failover',
     change: async (site, service) => {
-      await site.run(`services set ${service} --regions east,west`);
+      await site.network.run(`services set ${service} --regions east,west`);
       await site.drain(service, LOCAL, '--force');
     },
     servers: REMOTE,

@@ -1,17 +1,19 @@
 /**
- * Calls the service `web` at a constant rate. Arguments: the calls per second, then the callers, each
- * a key of CALLERS or the name of a local reverse proxy, and a port, as in `nginx:8001`. The path of
- * a request is the caller's name. It prints `NAME failed REASON` if a call fails.
+ * Calls services at a constant rate. Arguments: the calls per second, then the callers. Each is a key
+ * of CALLERS or the name of a local reverse proxy, a service and a port, as in `nginx:web:8001`. The
+ * path of a request is the caller's name. It prints `NAME failed REASON` if a call fails.
  */
 import { lookup } from 'node:dns/promises';
 import { get } from 'node:http';
 import { connect } from '../../../../dist/client/index.js';
 
 const TIMEOUT_MS = 5_000;
-const NAME = 'web.rollcall.internal';
+const DOMAIN = 'rollcall.internal';
 
-const [rate, ...callers] = process.argv.slice(2);
-const discovery = callers.includes('sdk') && (await connect().discover('web').ready());
+const [rate, ...args] = process.argv.slice(2);
+const callers = args.map((arg) => arg.split(':'));
+const sdkService = callers.find(([name]) => name === 'sdk')?.[1];
+const discovery = sdkService && (await connect().discover(sdkService).ready());
 
 const request = (options) =>
   new Promise((resolve, reject) => get(options, resolve).on('error', reject));
@@ -21,17 +23,20 @@ const CALLERS = {
     const send = ({ address, port }) => request({ host: address, port, path, signal });
     return discovery.run(send, { signal });
   },
-  proxy: (options) => request({ ...options, headers: { host: NAME } }),
+  proxy: (options, host) => request({ ...options, headers: { host } }),
   // `lookup` calls getaddrinfo for both address families, and returns its first result.
-  getaddrinfo: async (options) => request({ ...options, host: (await lookup(NAME)).address }),
+  getaddrinfo: async (options, host) => request({ ...options, host: (await lookup(host)).address }),
 };
 
-async function call(name, port) {
+async function call(name, service, port) {
   const send = CALLERS[name.split('-')[0]] ?? request;
   const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const options = { host: '127.0.0.1', port, path: `/${name}`, headers: { host: 'web' }, signal };
-  const result = await send(options).then((response) => response.resume().statusCode, String);
+  const options = { host: '127.0.0.1', port, path: `/${name}`, headers: { host: service }, signal };
+  const result = await send(options, `${service}.${DOMAIN}`).then(
+    (response) => response.resume().statusCode,
+    String,
+  );
   if (result !== 200) console.log(`${name} failed ${result}`);
 }
 
-for (const caller of callers) setInterval(call, 1000 / Number(rate), ...caller.split(':'));
+for (const caller of callers) setInterval(call, 1000 / Number(rate), ...caller);

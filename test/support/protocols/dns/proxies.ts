@@ -14,6 +14,8 @@ export interface ProxyOptions {
   readonly dnsPorts: readonly number[];
   /** The port that all backend servers listen on. */
   readonly serverPort: number;
+  /** The service that HAProxy or nginx calls. Default: `web`. */
+  readonly service?: string;
   /** A command that runs the proxy, for example in a network namespace. */
   readonly prefix?: readonly string[];
 }
@@ -35,7 +37,13 @@ export function describeMissingProxies(
 /** The environment with /usr/sbin added to PATH, where Debian installs HAProxy and nginx. */
 const envWithSbin = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
 
-export function startHaproxy({ dir, port, dnsPorts, prefix }: ProxyOptions): DnsProxy {
+export function startHaproxy({
+  dir,
+  port,
+  dnsPorts,
+  prefix,
+  service = 'web',
+}: ProxyOptions): DnsProxy {
   const file = join(dir, 'haproxy.cfg');
   const members = dnsPorts.map((dns, i) => `  nameserver r${i + 1} 127.0.0.1:${dns}`).join('\n');
   writeFileSync(
@@ -63,13 +71,20 @@ backend web
   option redispatch 1
   retries 3
   retry-on conn-failure empty-response
-  server-template web 20 _web._tcp.rollcall.internal resolvers rollcall init-addr none check inter 1s fall 2 rise 1
+  server-template web 20 _${service}._tcp.rollcall.internal resolvers rollcall init-addr none check inter 1s fall 2 rise 1
 `,
   );
   return spawnProxy('haproxy', ['-db', '-f', file], port, prefix);
 }
 
-export function startNginx({ dir, port, dnsPorts, serverPort, prefix }: ProxyOptions): DnsProxy {
+export function startNginx({
+  dir,
+  port,
+  dnsPorts,
+  serverPort,
+  prefix,
+  service = 'web',
+}: ProxyOptions): DnsProxy {
   const file = join(dir, 'nginx.conf');
   const tempPathDirectives = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
     .map((name) => `  ${name}_temp_path ${join(dir, name)};`)
@@ -87,7 +102,7 @@ ${tempPathDirectives}
     listen 127.0.0.1:${port};
     location / {
       resolver 127.0.0.1:${dnsPorts[0]} ipv6=off;
-      set $web web.rollcall.internal;
+      set $web ${service}.rollcall.internal;
       proxy_pass http://$web:${serverPort};
       proxy_connect_timeout 1s;
       proxy_next_upstream error timeout;

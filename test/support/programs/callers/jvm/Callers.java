@@ -16,14 +16,12 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.web.client.RestTemplate;
 
 /**
- * Calls `web` with Spring Cloud and Curator, and `greeter` and `welcomer` with Dubbo. The
- * properties are `member`, `rate` in calls per second, and `callers`, with one `NAME,KEY=VALUE,…`
- * for each caller and its settings. It prints `NAME failed REASON` if a call fails, and
+ * Calls services with Spring Cloud, Curator and Dubbo. The properties are `rate` in calls per
+ * second, and `callers`, with one `NAME,SERVICE,MEMBER,KEY=VALUE,…` for each caller and its
+ * settings. It prints `NAME failed REASON` if a call fails, and
  * `done start` once all are calling.
  */
 final class Callers {
-  private static final String MEMBER = System.getProperty("member");
-
   private interface Call {
     void run() throws Exception;
   }
@@ -39,13 +37,14 @@ final class Callers {
 
   static void run() {
     for (var caller : System.getProperty("callers").split(" ")) {
-      var name = caller.split(",")[0];
-      var settings = Stream.of(caller.split(",")).skip(1).toList();
+      var fields = caller.split(",");
+      String name = fields[0], service = fields[1], member = fields[2];
+      var settings = Stream.of(fields).skip(3).toList();
       try {
         repeat(name, switch (name.split("-")[0]) {
-          case "spring" -> startSpring(name, settings);
-          case "dubbo" -> startDubbo(name, settings);
-          case "curator" -> startCurator(name);
+          case "spring" -> startSpring(name, service, member, settings);
+          case "dubbo" -> startDubbo(name, service, member, settings);
+          case "curator" -> startCurator(name, service, member);
           default -> throw new IllegalArgumentException("unknown caller " + name);
         });
       } catch (Exception error) {
@@ -68,23 +67,23 @@ final class Callers {
         .scheduleWithFixedDelay(attempt, 0, intervalMs, TimeUnit.MILLISECONDS);
   }
 
-  private static Call startSpring(String name, List<String> settings) {
+  private static Call startSpring(String name, String service, String member, List<String> settings) {
     var properties = new ArrayList<>(settings);
     properties.add("spring.main.web-application-type=none");
     properties.add("spring.cloud.service-registry.auto-registration.enabled=false");
     properties.add("eureka.client.register-with-eureka=false");
     var registry = name.split("-")[1];
-    var client = App.startSpring(SpringCaller.class, registry, MEMBER, properties.toArray(String[]::new))
+    var client = App.startSpring(SpringCaller.class, registry, member, properties.toArray(String[]::new))
         .getBean(RestTemplate.class);
-    return () -> client.getForObject("http://web/" + name, String.class);
+    return () -> client.getForObject("http://" + service + "/" + name, String.class);
   }
 
-  private static Call startCurator(String name) throws Exception {
-    var client = CuratorFrameworkFactory.newClient(MEMBER + ":2181", new RetryForever(100));
+  private static Call startCurator(String name, String service, String member) throws Exception {
+    var client = CuratorFrameworkFactory.newClient(member + ":2181", new RetryForever(100));
     client.start();
     var discovery = ServiceDiscoveryBuilder.builder(Object.class).client(client).basePath("/services").build();
     discovery.start();
-    var provider = discovery.serviceProviderBuilder().serviceName("web").build();
+    var provider = discovery.serviceProviderBuilder().serviceName(service).build();
     provider.start();
     return () -> {
       var instance = provider.getInstance();
@@ -92,10 +91,10 @@ final class Callers {
     };
   }
 
-  private static Call startDubbo(String name, List<String> settings) {
+  private static Call startDubbo(String name, String service, String member, List<String> settings) {
     var reference = new ReferenceConfig<App.Greeter>();
-    reference.setInterface(name.equals("dubbo-welcomer") ? App.Welcomer.class : App.Greeter.class);
-    App.configureDubbo(name, MEMBER, settings).reference(reference).start();
+    reference.setInterface(service.equals("welcomer") ? App.Welcomer.class : App.Greeter.class);
+    App.configureDubbo(name, member, settings).reference(reference).start();
     var greeter = reference.get();
     return () -> greeter.greet(name);
   }

@@ -8,6 +8,7 @@ import java.util.Map;
 import java.util.Scanner;
 import org.apache.dubbo.config.ProtocolConfig;
 import org.apache.dubbo.config.ServiceConfig;
+import org.apache.dubbo.config.bootstrap.DubboBootstrap;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.cloud.zookeeper.serviceregistry.ZookeeperRegistration;
 import org.springframework.cloud.zookeeper.serviceregistry.ZookeeperServiceRegistry;
@@ -22,6 +23,7 @@ import org.springframework.web.bind.annotation.RestController;
  */
 final class Servers {
   private static final Map<String, ApplicationContext> SPRING_BY_ADDRESS = new HashMap<>();
+  private static final Map<String, DubboBootstrap> DUBBO_BY_ADDRESS = new HashMap<>();
 
   @EnableAutoConfiguration
   @RestController
@@ -37,6 +39,7 @@ final class Servers {
       var line = input.nextLine();
       var words = line.split(" ");
       if (words[0].equals("status")) setStatus(words[1], words[2]);
+      else if (words[0].equals("stop")) stopDubbo(words[1]);
       else if (words[2].equals("web")) startSpring(words[1], words[3], words[4], words[5]);
       else startDubbo(words[2], words[1], words[3], words[4], words[5]);
       System.out.println("done " + line);
@@ -62,6 +65,10 @@ final class Servers {
     context.getBean(ZookeeperServiceRegistry.class).setStatus(context.getBean(ZookeeperRegistration.class), status);
   }
 
+  private static void stopDubbo(String address) {
+    DUBBO_BY_ADDRESS.remove(address).getApplicationModel().getFrameworkModel().destroy();
+  }
+
   /** Dubbo's instance ID is the address and the port. */
   private static void startDubbo(String name, String address, String id, String member, String build) {
     var protocol = new ProtocolConfig("dubbo", Integer.parseInt(id.split(":")[1]));
@@ -74,6 +81,7 @@ final class Servers {
     service.setWarmup(0);
     var properties = new ArrayList<>(List.of("dubbo.labels=build=" + build));
     if (isWelcomer) properties.add("dubbo.application.register-mode=instance");
-    App.configureDubbo(name, member, properties).protocol(protocol).service(service).start();
+    var dubbo = App.configureDubbo(name, member, properties).protocol(protocol).service(service);
+    DUBBO_BY_ADDRESS.put(address, dubbo.start());
   }
 }

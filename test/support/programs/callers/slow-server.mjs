@@ -1,0 +1,36 @@
+/**
+ * A server that opens its port after 10 s. Arguments: the address to listen on, `http` or `grpc`, and
+ * a file that it creates at its first call. With a service and an ID after those, it registers with
+ * the SDK. Otherwise SIGTERM ends it at once, so it hides no call that comes too late.
+ */
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { createServer as createHttp2Server } from 'node:http2';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const BOOT_MS = 10_000;
+const EMPTY_GRPC_MESSAGE = Buffer.alloc(5);
+
+const [address, protocol, calledFile, service, id] = process.argv.slice(2);
+
+function respondWithGrpc(request, response) {
+  response.setHeader('content-type', 'application/grpc');
+  response.addTrailers({ 'grpc-status': 0 });
+  request.resume().on('end', () => response.end(EMPTY_GRPC_MESSAGE));
+}
+
+await sleep(BOOT_MS);
+const server =
+  protocol === 'grpc'
+    ? createHttp2Server(respondWithGrpc)
+    : createServer({ keepAliveTimeout: 0 }, (_, response) => response.end());
+server.once('request', () => writeFileSync(calledFile, ''));
+await once(server.listen(8080, address), 'listening');
+if (service === undefined) {
+  // As PID 1 of a container, it would ignore the signal.
+  process.on('SIGTERM', () => process.exit());
+} else {
+  const { connect } = await import('../../../../dist/client/index.js');
+  await connect().register(service, server, { id, protocol });
+}
