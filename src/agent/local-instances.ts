@@ -9,7 +9,7 @@ import type { ManagedInstances } from '../protocols/api/managed-instances.js';
  * A caller's principal has the identity that `LocalIdentities.identify` returned for its token, or
  * none if it sent no token.
  */
-export type LocalInstances = Omit<ManagedInstances, 'waitForBarrier'>;
+export type LocalInstances = Omit<ManagedInstances, 'waitForBarrier' | 'hasExpiredOwner'>;
 
 /** Maps the tokens of local clients to identities, since only the cluster can verify a token. */
 export interface LocalIdentities {

@@ -23,6 +23,7 @@ export const FIRST_VERSION = 13;
 const VERSION_FEATURES: readonly string[] = [
   'everything up to the first release',
   "a service's token covers /groups/NAME, and Consul's keys below service/NAME and locks/NAME; " +
+    'a Consul registration outlasts the expiry of its token; ' +
     'a drain that leaves only a canary needs --force; ' +
     'an undrained instance waits for a new result of its checks',
 ];

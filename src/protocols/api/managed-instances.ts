@@ -59,6 +59,12 @@ export class ManagedInstances {
     return withLocalClient(this.#context, caller, (client) => findInstances(client, filter));
   }
 
+  /** Returns whether the token that registered an instance from `find` has expired. */
+  hasExpiredOwner({ extension }: Instance): boolean {
+    const { service, deps } = this.#context;
+    return service.access.hasExpiredToken(extension!.owner!.identities, deps.wallMs());
+  }
+
   /** Call it before the lookup of a removal that succeeds even if it finds nothing. */
   waitForBarrier({ signal }: RequestContext): Promise<void> {
     return waitForBarrier((principal, action) =>

@@ -188,6 +188,7 @@ function scopeAccess(access: AccessChecker, root: string): AccessChecker {
     },
     checkNamespaceAccess: (identities) => access.checkNamespaceAccess(identities, root),
     token: (name) => access.token(name),
+    hasExpiredToken: (identities, now) => access.hasExpiredToken(identities, now),
     formatActor: (claimedActor, identities) => access.formatActor(claimedActor, identities),
     get rulesVersion() {
       return access.rulesVersion;

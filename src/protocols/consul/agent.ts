@@ -55,8 +55,11 @@ export interface AgentSettings {
 }
 
 /** `waitForBarrier` is optional, because an agent's local registry does not use the Raft log. */
-type Instances = Omit<ManagedInstances, 'waitForBarrier'> &
-  Partial<Pick<ManagedInstances, 'waitForBarrier'>>;
+type Instances = Omit<ManagedInstances, MemberMethod> &
+  Partial<Pick<ManagedInstances, MemberMethod>>;
+
+/** The methods that an agent's registry lacks. */
+type MemberMethod = 'waitForBarrier' | 'hasExpiredOwner';
 
 /** An endpoint of Consul's agent API that both the members and `rollcall agent` serve. */
 export interface AgentEndpoint extends Pick<CompatRoute, 'verb' | 'path'> {
@@ -196,9 +199,10 @@ export class Agent {
     throw new RollcallError('DENIED', text);
   }
 
-  /** Throws if another token or certificate has registered the service ID. */
+  /** Throws if another certificate or unexpired token has registered the service ID. */
   async requireOwnServiceId(serviceId: string): Promise<void> {
-    for (const instance of await this.#listByServiceId(serviceId)) this.#requireOwn(instance);
+    for (const instance of await this.#listByServiceId(serviceId))
+      if (!this.#instances.hasExpiredOwner?.(instance)) this.#requireOwn(instance);
   }
 
   /**

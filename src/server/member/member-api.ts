@@ -226,6 +226,8 @@ export interface AccessChecker {
    */
   checkNamespaceAccess(identities: readonly string[], root: string): string | undefined;
   token(name: string): TokenRule | undefined;
+  /** Returns whether one of the identities is a token that has expired by wall time `now`. */
+  hasExpiredToken(identities: readonly string[], now: number): boolean;
   /**
    * Returns the tokens that are about to expire and are visible to this client. `root` is the root
    * path of the client's namespace.

@@ -142,8 +142,8 @@ export class Tree extends TreeView {
    * Returns the denial with which the access rules would reject the command now, if any. It changes
    * nothing.
    */
-  checkAuthorization(body: CommandBody, sender: Sender): RejectedOutcome | undefined {
-    const applyContext = this.#createDryRunContext(sender, 0);
+  checkAuthorization(body: CommandBody, sender: Sender, time: number): RejectedOutcome | undefined {
+    const applyContext = this.#createDryRunContext(sender, time);
     return authorizeCommand(qualifyBody(body, applyContext.root), applyContext);
   }
 

@@ -74,6 +74,7 @@ import {
   previewRule,
   type RuleChange,
   reviewOwners,
+  reviewSession,
   type ServiceImpact,
 } from './rbac/revocation.js';
 import { findFailover } from './regions/failover.js';
@@ -399,6 +400,12 @@ export class TreeView {
    */
   reviewOwners(time: number): Iterable<OwnerReview> {
     return reviewOwners(this.state, time);
+  }
+
+  /** Like `reviewOwners`, for one session, which may have ended. */
+  reviewSession(id: SessionId, time: number): OwnerReview {
+    const session = this.state.sessions.get(id);
+    return session && reviewSession(session, this.state, time);
   }
 
   get sessionCount(): number {

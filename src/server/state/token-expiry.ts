@@ -7,6 +7,8 @@ import {
   type ExpiringToken,
   type TokenRule,
 } from '../../common/model/access.js';
+import { OUTLASTS_EXPIRY_VERSION } from '../../common/model/access-versions.js';
+import type { InstanceExtension } from '../../common/model/instance-extension.js';
 import { toNamespaceName } from '../../common/model/namespace.js';
 import { ROOT } from '../../common/model/path.js';
 import type { TreeState } from './state-tables.js';
@@ -21,16 +23,21 @@ const EXPIRED_REPORT_MS = DAY_MS;
 
 /** The tokens of all namespaces that need a warning at wall time `now`, earliest expiry first. */
 export function findExpiringTokens(
-  { rbac, sessions, extensions }: Pick<TreeState, 'rbac' | 'sessions' | 'extensions'>,
+  { rbac, sessions, extensions, version }: TreeState,
   now: number,
 ): ExpiringToken[] {
+  const needsToken = ({ definitions }: InstanceExtension): boolean =>
+    version.current < OUTLASTS_EXPIRY_VERSION ||
+    [...definitions.values()].some(({ probe, ttlMs }) => probe === undefined && ttlMs > 0);
   // Collect the identities of sessions and managed instances lazily. The scan is needed only if a
   // short-lived token is about to expire.
   let identitiesInUse: ReadonlySet<string> | undefined;
   const isInUse = (identity: string): boolean => {
     identitiesInUse ??= new Set([
       ...[...sessions.values()].flatMap(({ identities }) => identities),
-      ...[...extensions.records()].flatMap(({ row }) => row.extension.owner?.identities ?? []),
+      ...[...extensions.records()].flatMap(({ row: { extension } }) =>
+        needsToken(extension) ? (extension.owner?.identities ?? []) : [],
+      ),
     ]);
     return identitiesInUse.has(identity);
   };

@@ -24,6 +24,7 @@ import {
   create,
   ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/wire-client.js';
+import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';
 
 const { Catalog } = services;
 const MAX_REMOVAL_MS = 5_000;
@@ -193,7 +194,7 @@ async function registerViaZooKeeper({ listeners, time }: Context): Promise<void>
   await zkClient.do(...create('/services/web/a', JSON.stringify(WEB), EPHEMERAL));
 }
 
-const CONNECTIONLESS_METHODS: Readonly<Record<string, Register>> = {
+const TTL_METHODS: Readonly<Record<string, Register>> = {
   RegisterTtl: ({ listeners, token }) =>
     callOn(listeners.channel, Catalog.RegisterTtl, { ...WEB, ttlMs: TTL_MS }, bearer(token)),
   REST: (context) => registerViaRest(context),
@@ -205,13 +206,18 @@ const CONNECTIONLESS_METHODS: Readonly<Record<string, Register>> = {
       body,
     });
   },
+  'listed suspect': registerListedSuspect,
+};
+
+const MANAGED_METHODS: Readonly<Record<string, Register>> = {
   'Consul without a check': (context) => registerViaConsul(context),
   'Consul TTL check': (context) => registerViaConsul(context, { TTL: '10m', Status: 'passing' }),
   'Consul HTTP check': withConsulCheck('HTTP'),
   'Consul TCP check': withConsulCheck('TCP'),
-  'listed suspect': registerListedSuspect,
   'listed suspect of an HTTP check': registerHttpCheckSuspect,
 };
+
+const CONNECTIONLESS_METHODS = { ...TTL_METHODS, ...MANAGED_METHODS };
 
 const TOKEN_METHODS: Readonly<Record<string, Register>> = {
   SDK: ({ listeners, token }) =>
@@ -266,24 +272,100 @@ describe.each(Object.entries(CONNECTIONLESS_METHODS))(
       await context.access.createToken('web', { roles: ['registrar'] });
       await expectDeregistered(context);
     });
-
-    test('an instance is deregistered when its token expires, and not before', async () => {
-      const context = await setUp();
-      const { time, access } = context;
-      await register(context);
-      await context.waitUntilUp();
-      const expiresAt = time.wallMs() + 10_000;
-      const ttlMs = expiresAt - Date.now();
-      await access.createToken('web', { roles: ['registrar'], ttlMs, overlapMs: HOUR_MS });
-      await time.advance(5_000);
-      expect(await context.instances()).toHaveLength(1);
-      await time.advance(expiresAt - time.wallMs());
-      await expectDeregistered(context);
-      const departures = await context.admin.admin.departures(service);
-      expect(departures.at(-1)).toMatchObject({ actorReason: TOKEN_EXPIRED });
-    });
   },
 );
+
+/** Gives the token `web` an expiry, and returns a function that advances the clock to it. */
+async function scheduleExpiry({ time, access }: Context): Promise<() => Promise<void>> {
+  const expiresAt = time.wallMs() + 10_000;
+  const ttlMs = expiresAt - Date.now();
+  await access.createToken('web', { roles: ['registrar'], ttlMs, overlapMs: HOUR_MS });
+  return () => time.advance(expiresAt - time.wallMs());
+}
+
+test.each(Object.entries(TTL_METHODS))(
+  'a TTL registration (%s) is deregistered when its token expires, and not before',
+  async (_, register) => {
+    const context = await setUp();
+    await register(context);
+    await context.waitUntilUp();
+    const expire = await scheduleExpiry(context);
+    await context.time.advance(5_000);
+    expect(await context.instances()).toHaveLength(1);
+    await expire();
+    await expectDeregistered(context);
+    const departures = await context.admin.admin.departures(service);
+    expect(departures.at(-1)).toMatchObject({ actorReason: TOKEN_EXPIRED });
+  },
+);
+
+test.each(Object.entries(MANAGED_METHODS))(
+  'a managed instance (%s) outlasts the expiry of its token, but not its removal',
+  async (_, register) => {
+    const context = await setUp();
+    await register(context);
+    await context.waitUntilUp();
+    await (await scheduleExpiry(context))();
+    await context.time.advance(MAX_REMOVAL_MS);
+    expect(await context.instances()).toMatchObject([{ state: 'UP' }]);
+    await context.access.remove('token', 'web', ALLOW_DEREGISTRATIONS);
+    await expectDeregistered(context);
+  },
+);
+
+test.each([
+  ['agent/service/register', { Name: service, Port: 80 }],
+  [
+    'catalog/register',
+    { Node: 'db', Address: '10.0.0.1', Service: { Service: service, Port: 80 } },
+  ],
+])(
+  'another token can replace a service through %s once its token has expired',
+  async (path, body) => {
+    const context = await setUp();
+    const { listeners, access, time, instances } = context;
+    const url = `http://${listeners.consul}/v1/${path}`;
+    const registerWith = async (token: string) =>
+      (await fetch(url, { method: 'PUT', headers: bearer(token), body: JSON.stringify(body) }))
+        .status;
+    const nextToken = await access.createToken('next', { roles: ['registrar'] });
+    const ttlMs = time.wallMs() + 10_000 - Date.now();
+    const token = await access.createToken('web', { roles: ['registrar'], ttlMs });
+    expect(await registerWith(token)).toBe(200);
+    expect(await registerWith(nextToken)).toBe(403);
+    await time.advance(10_000 + MAX_REMOVAL_MS);
+    expect(await instances()).toHaveLength(1);
+    expect(await registerWith(token)).toBe(403);
+    expect(await registerWith(nextToken)).toBe(200);
+    await access.remove('token', 'web');
+    await time.advance(MAX_REMOVAL_MS);
+    expect(await instances()).toMatchObject([{ state: 'UP' }]);
+  },
+);
+
+test('an instance is deregistered when its session resumes with a JWT that has lost the group', async () => {
+  const context = await setUp();
+  const { admin, access, listeners, time, instances } = context;
+  const issuer = await TestIssuer.start();
+  onTestFinished(() => issuer.stop());
+  const keys = JSON.stringify(issuer.keys);
+  const rule = { issuer: issuer.url, audience: AUDIENCE, groupsClaim: 'groups', keys };
+  await access.setIssuer('corp', rule);
+  await access.setRoles('group:corp:team', ['registrar']);
+  await access.setRoles('group:corp:all', ['caller']);
+  const exp = Math.ceil(time.wallMs() / 1000) + 1;
+  let token = await issuer.sign({ sub: 'ann', groups: ['team', 'all'], exp });
+  const client = connect(listeners.grpc, { token: () => token });
+  onTestFinished(() => client.close());
+  await client.register(service, { address: WEB.address, port: 80 }, { sessionTimeoutMs: TTL_MS });
+  token = await issuer.sign({ sub: 'ann', groups: ['all'] });
+  // Members accept a JWT for 30 s after its expiry.
+  await time.advance(32_000);
+  await context.waitUntilDeregistered();
+  expect(await admin.admin.departures(service)).toMatchObject([{ reason: 'revoked' }]);
+  await time.advance(MAX_REMOVAL_MS);
+  expect(await instances()).toEqual([]);
+});
 
 test("a health-checked instance registered with a replaced token's new secret survives a later rotation", async () => {
   const context = await setUp();
@@ -325,7 +407,7 @@ test('a Consul registration is rejected with 403 if its token is replaced before
   expect(await instances()).toEqual([]);
 });
 
-test('a health-checked instance stays exactly until its token expires, even if the clock was once far ahead', async () => {
+test('a TTL registration stays exactly until its token expires, even if the clock was once far ahead', async () => {
   const context = await setUp();
   const { admin, access, time, instances } = context;
   const token = await access.createToken('web', { roles: ['registrar'], ttlMs: 30_000 });
@@ -334,7 +416,7 @@ test('a health-checked instance stays exactly until its token expires, even if t
   await admin.put('/written', 'x');
   await time.advance(500);
   wrongClock.mockRestore();
-  await withConsulCheck('HTTP')({ ...context, token });
+  await registerViaRest({ ...context, token });
   await context.waitUntilUp();
   await access.setRole('unrelated', ['read /config']);
   await time.advance(MAX_REMOVAL_MS);
@@ -343,14 +425,14 @@ test('a health-checked instance stays exactly until its token expires, even if t
   expect(await instances()).toEqual([]);
 });
 
-test('a health-checked instance is deregistered when its token expires, even after the clock was set back', async () => {
+test('a TTL registration is deregistered when its token expires, even after the clock was set back', async () => {
   const context = await setUp();
   const { access, time, instances } = context;
   const token = await access.createToken('web', { roles: ['registrar'], ttlMs: 30_000 });
   const wrongClock = vi.spyOn(time, 'wallMs').mockReturnValue(time.wallMs() + HOUR_MS);
   await time.advance(500);
   wrongClock.mockRestore();
-  await withConsulCheck('HTTP')({ ...context, token });
+  await registerViaRest({ ...context, token });
   await context.waitUntilUp();
   await time.advance(30_000 + MAX_REMOVAL_MS);
   expect(await instances()).toEqual([]);

@@ -27,6 +27,7 @@ const ALLOW_ALL_AUTHORIZER = {
   checkNamespaceAccess: () => undefined,
   formatActor: (declaredName: string) => declaredName,
   token: () => undefined,
+  hasExpiredToken: () => false,
   expiringTokens: () => [],
   issuers: new Map(),
   rulesVersion: {},

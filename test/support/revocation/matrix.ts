@@ -29,7 +29,7 @@ const REMAINING_KINDS: Readonly<Record<Effect, readonly RegistrationKind[]>> = {
   revoked: [],
   leaked: ['agent', 'session'],
   narrowed: ['session'],
-  expired: ['stream', 'agent', 'session'],
+  expired: ['stream', 'agent', 'session', 'consul'],
   outdated: ['stream', 'agent', 'session', 'ttl', 'consul'],
   none: ['stream', 'agent', 'session', 'ttl', 'consul'],
 };
@@ -37,7 +37,7 @@ const REMAINING_KINDS: Readonly<Record<Effect, readonly RegistrationKind[]>> = {
 /** The kinds that are still there after their timeout. A valid credential would renew them. */
 const FINAL_KINDS: Readonly<Partial<Record<Effect, readonly RegistrationKind[]>>> = {
   leaked: [],
-  expired: [],
+  expired: ['consul'],
   outdated: ['consul'],
 };
 

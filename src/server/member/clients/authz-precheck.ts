@@ -159,7 +159,8 @@ export class AuthzPrecheck {
     const barrierResult = this.#barrierResults.get(request);
     const body = decodeWith(request.body, (reader) => decodeBody(request.kind, reader));
     if (barrierResult === 'late' || body === undefined) return undefined;
-    const denial = this.#deps.state.tree.checkAuthorization(body, sender);
+    const { state, clock } = this.#deps;
+    const denial = state.tree.checkAuthorization(body, sender, clock.wallMs());
     if (denial === undefined || barrierResult === 'applied') return denial;
     this.#retryAfterBarrier(connection, request);
     return 'waiting';

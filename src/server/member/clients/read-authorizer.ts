@@ -112,6 +112,10 @@ export class ReadAuthorizer implements AccessChecker {
     return this.#state.tree.rbac.token(name);
   }
 
+  hasExpiredToken(identities: readonly string[], now: number): boolean {
+    return this.#state.tree.rbac.hasExpiredToken(identities, now);
+  }
+
   /**
    * Returns the expiring tokens that a client may see: its own, and those of namespaces in which it
    * has the `operate` permission.

@@ -506,7 +506,9 @@ function toOverrideKey({ service, id, revision }: Omit<ExpireOverride, 'kind'>):
 }
 
 interface SessionReviewDeps {
-  readonly state: { readonly tree: Pick<Tree, 'rbac' | 'reviewOwners' | 'session'> };
+  readonly state: {
+    readonly tree: Pick<Tree, 'rbac' | 'reviewOwners' | 'reviewSession' | 'session'>;
+  };
   /**
    * Returns the leader's own wall-clock time. Log timestamps are not used, because they stay ahead
    * long after a leader had a wrong clock, and would expire tokens that all members still accept.
@@ -516,47 +518,73 @@ interface SessionReviewDeps {
 }
 
 /**
- * Creates the leader task that finds sessions owning nodes that the RBAC rules no longer permit. It
- * scans all sessions after each rule change, when a token expires and at the start of a term. For
- * each affected session it proposes a review command, which removes the forbidden nodes when
- * applied.
+ * The leader task that finds sessions owning nodes that the RBAC rules no longer permit. It scans
+ * all sessions after each rule change, when a token expires and at the start of a term. For each
+ * affected session it proposes a review command, which removes the forbidden nodes when applied.
  */
-export function createSessionReviewer({ state, wallMs, propose }: SessionReviewDeps): () => void {
+export class SessionReviewer {
+  readonly #deps: SessionReviewDeps;
+  /** Sessions to check apart from a scan. It holds each session at most once. */
+  readonly #queued = new Set<SessionId>();
   /** Version of the access rules that the current or last scan checks against. */
-  let rulesVersion: object | undefined;
-  let iterator: Iterator<OwnerReview> | undefined;
-  let nextExpiry = Number.POSITIVE_INFINITY;
+  #rulesVersion: object | undefined;
+  #scan: Iterator<OwnerReview> | undefined;
+  #nextExpiry = Number.POSITIVE_INFINITY;
   /**
    * Start time of the current or last session scan. If the clock is set back before this time, the
    * scan restarts, because a token expiry may have been skipped.
    */
-  let scanStartTime = 0;
-  /** The returned function must be called once per session tick. */
-  return () => {
-    const { rbac } = state.tree;
+  #scanStartTime = 0;
+
+  constructor(deps: SessionReviewDeps) {
+    this.#deps = deps;
+  }
+
+  /** Checks a session whose identities may have changed, as when a renewed JWT has fewer groups. */
+  enqueue(session: SessionId): void {
+    if (this.#deps.state.tree.rbac.mode === 'enforce') this.#queued.add(session);
+  }
+
+  /** Call it once per session tick. */
+  tick(): void {
+    const { state, wallMs, propose } = this.#deps;
     const time = wallMs();
-    if (rbac.versionToken !== rulesVersion || time >= nextExpiry || time < scanStartTime) {
-      rulesVersion = rbac.versionToken;
-      scanStartTime = time;
-      nextExpiry = rbac.nextTokenExpiry(time);
-      iterator =
-        rbac.mode === 'enforce' ? state.tree.reviewOwners(time)[Symbol.iterator]() : undefined;
-    }
+    this.#startScanIfDue(time);
     let remainingBudget = EXPIRIES_PER_TICK_MAX;
     let remainingNodes = EXPIRED_NODES_PER_TICK_MAX;
     for (let i = 0; i < SCAN_BATCH_SIZE && remainingBudget > 0 && remainingNodes > 0; i++) {
-      const nextReview = iterator?.next();
-      if (nextReview?.done !== false) {
-        iterator = undefined;
-        return;
-      }
-      if (nextReview.value === undefined) continue;
-      propose(nextReview.value);
+      if (this.#scan === undefined && this.#queued.size === 0) return;
+      const review = this.#reviewNext(time);
+      if (review === undefined) continue;
+      propose(review);
       remainingBudget--;
-      if (nextReview.value.kind === 'reviewSession')
-        remainingNodes -= state.tree.session(nextReview.value.session)?.ephemeralCount ?? 0;
+      if (review.kind === 'reviewSession')
+        remainingNodes -= state.tree.session(review.session)?.ephemeralCount ?? 0;
     }
-  };
+  }
+
+  #startScanIfDue(time: number): void {
+    const { tree } = this.#deps.state;
+    const { rbac } = tree;
+    const isSamePeriod = time >= this.#scanStartTime && time < this.#nextExpiry;
+    if (rbac.versionToken === this.#rulesVersion && isSamePeriod) return;
+    this.#rulesVersion = rbac.versionToken;
+    this.#scanStartTime = time;
+    this.#nextExpiry = rbac.nextTokenExpiry(time);
+    this.#scan = rbac.mode === 'enforce' ? tree.reviewOwners(time)[Symbol.iterator]() : undefined;
+    // The scan covers them.
+    this.#queued.clear();
+  }
+
+  #reviewNext(time: number): OwnerReview {
+    const step = this.#scan?.next();
+    if (step?.done === false) return step.value;
+    this.#scan = undefined;
+    const [session] = this.#queued;
+    if (session === undefined) return undefined;
+    this.#queued.delete(session);
+    return this.#deps.state.tree.reviewSession(session, time);
+  }
 }
 
 /** Number of items scanned per batch, which takes about a millisecond. */

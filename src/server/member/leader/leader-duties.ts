@@ -40,10 +40,10 @@ import {
 } from '../writes/write-forwarding.js';
 import { CheckTimers, type DueCheck } from './check-timers.js';
 import {
-  createSessionReviewer,
   type DueSession,
   Reaper,
   SessionExpiryWheel,
+  SessionReviewer,
   type TimedSession,
 } from './expiry-timers.js';
 import { SuspectMonitor } from './suspect-monitor.js';
@@ -92,7 +92,7 @@ export class LeaderDuties {
   #sessionTimers!: SessionExpiryWheel;
   #checkTimers!: CheckTimers;
   #reaper!: Reaper;
-  #reviewSessions!: () => void;
+  #reviewer!: SessionReviewer;
   #suspects!: SuspectMonitor;
   /**
    * Time of the last check for placeholder sessions (clientless sessions that keep timed-out
@@ -235,7 +235,7 @@ export class LeaderDuties {
     this.#sessionTimers.setResponsive(responsiveMembers);
     this.#reaper.tick(this.#advancedAtMs - this.#tickedAtMs, isOverloaded);
     this.#tickedAtMs = this.#advancedAtMs;
-    this.#reviewSessions();
+    this.#reviewer.tick();
     this.#confirmReports();
     const due = this.#planExpiries();
     if (due.length > 0) this.#whenConfirmed(() => this.#expire(due));
@@ -285,7 +285,10 @@ export class LeaderDuties {
 
   sessionStarted(session: SessionId): void {
     const sessionInfo = this.#isOpen ? this.#deps.state.tree.session(session) : undefined;
-    if (sessionInfo !== undefined) this.#sessionTimers.start(this.#toTimedSession(sessionInfo));
+    if (sessionInfo === undefined) return;
+    this.#sessionTimers.start(this.#toTimedSession(sessionInfo));
+    // A session that attaches again takes the identities of its new connection.
+    if (sessionInfo.epoch > 1) this.#reviewer.enqueue(session);
   }
 
   sessionDetached(session: SessionId, epoch: number): void {
@@ -352,7 +355,7 @@ export class LeaderDuties {
     };
     this.#checkTimers = new CheckTimers(checkDeps, tickMs);
     this.#reaper = new Reaper(reaperDeps, { tickMs, containerIdleMs });
-    this.#reviewSessions = createSessionReviewer({ state, wallMs: () => clock.wallMs(), propose });
+    this.#reviewer = new SessionReviewer({ state, wallMs: () => clock.wallMs(), propose });
     const timers = { sessions: this.#sessionTimers, checks: this.#checkTimers };
     this.#suspects = new SuspectMonitor({ state, ...timers, stampMs, propose });
   }

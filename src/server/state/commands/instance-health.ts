@@ -36,7 +36,7 @@ import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { controlsService, isOperator } from '../hosts/agent-permissions.js';
 import { HOSTS_IN_MAINTENANCE_MAX } from '../limits.js';
 import type { NodeRecord } from '../node-table.js';
-import { isRevokedInstance } from '../rbac/revocation.js';
+import { getTokenCheckTime, isRevokedInstance } from '../rbac/revocation.js';
 import { isListed } from '../suspect-instances.js';
 import { canChangeInstance } from './instance-registration.js';
 import {
@@ -214,7 +214,7 @@ export function applyReviewInstance({ path }: ReviewInstance, context: ApplyCont
   const { state, time } = context;
   if (!isRevokedInstance(path, state, { policy: state.rbac, time })) return DONE;
   const { identities } = state.extensions.get(path)!.owner!;
-  const reason = state.rbac.hasExpiredToken(identities, time)
+  const reason = state.rbac.hasExpiredToken(identities, getTokenCheckTime(path, state, time))
     ? TOKEN_EXPIRED
     : `${identities.at(-1)} may no longer register it`;
   context.author = { actor: '', reason };

@@ -5,6 +5,7 @@
 import { findAuthenticatedIdentity } from '../../../common/admission/fair-share.js';
 import type { HostMaintenanceRow } from '../../../common/codec/auxiliary-table-rows.js';
 import { decodeSpec, instancePath } from '../../../common/codec/instance.js';
+import { OUTLASTS_EXPIRY_VERSION } from '../../../common/model/access-versions.js';
 import type { Register } from '../../../common/model/command.js';
 import type { RejectedOutcome } from '../../../common/model/command-outcome.js';
 import {
@@ -51,6 +52,17 @@ export function isProbeResult(body: HealthCommand, context: ApplyContext): boole
 export function isCriticalManaged(path: string, { state }: ApplyContext): boolean {
   const extension = state.extensions.get(path);
   return extension?.owner !== undefined && worstStatus(extension.health.checks) === 'critical';
+}
+
+/**
+ * Returns whether the path holds a managed instance whose owner's token has expired. That owner
+ * cannot change it any more, so the next deployment must be able to, with a token of its own.
+ */
+export function hasExpiredOwner(path: string, { state, time }: ApplyContext): boolean {
+  const { identities = [] } = state.extensions.get(path)?.owner ?? {};
+  return (
+    state.version.current >= OUTLASTS_EXPIRY_VERSION && state.rbac.hasExpiredToken(identities, time)
+  );
 }
 
 /**

@@ -36,7 +36,7 @@ import { isSameData } from '../node-row-allocator.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
 import { createPlaceholderSession, endSessionKeepingInstances } from '../placeholder-sessions.js';
 import { checkSubtreeQuota } from '../quota-checks.js';
-import { canKeepInstance, hasInvalidToken } from '../rbac/revocation.js';
+import { canKeepInstance, getTokenCheckTime, hasInvalidToken } from '../rbac/revocation.js';
 import type { SessionRecord } from '../sessions.js';
 import type { TreeState } from '../state-tables.js';
 import { addressKey, isListed } from '../suspect-instances.js';
@@ -203,15 +203,17 @@ function beginSuspect(
 }
 
 /**
- * Returns whether the instance's owner may still register it. An instance that timed out because
- * its token was revoked or expired must not become a suspect. `revision` is one at which the
- * owner's token was valid.
+ * Returns whether the instance's owner may still keep it. An instance that timed out because it
+ * has lost that right must not become a suspect. `revision` is one at which the owner's token was
+ * valid.
  */
 function isStillAuthorized(
   { path, identities, revision }: Pick<SuspectRow, 'path' | 'identities' | 'revision'>,
-  { state: { rbac }, time }: ApplyContext,
+  { state, time }: ApplyContext,
 ): boolean {
-  if (hasInvalidToken({ identities, revision }, rbac, time)) return false;
+  const { rbac } = state;
+  if (hasInvalidToken({ identities, revision }, rbac, getTokenCheckTime(path, state, time)))
+    return false;
   return (
     rbac.mode !== 'enforce' || identities.length === 0 || canKeepInstance(path, identities, rbac)
   );

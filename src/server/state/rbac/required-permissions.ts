@@ -36,6 +36,7 @@ import type { InstanceHealthChange } from '../commands/instance-health.js';
 import { hasAddress } from '../commands/instance-registration.js';
 import { authorizeLockSession } from '../commands/key-locks.js';
 import {
+  hasExpiredOwner,
   isCriticalManaged,
   isManagedBySender,
   isProbeResult,
@@ -113,15 +114,15 @@ function copiesProtocolData({ service, id, data, extension }: Register): boolean
 
 /**
  * Returns whether the registration would replace a static instance, or another identity's managed
- * instance that has no critical check. Returns false if the request would fail with ID_IN_USE
- * anyway, so that the client gets that error rather than a permission error.
+ * instance that has neither a critical check nor an expired token. Returns false if the request
+ * would fail with ID_IN_USE anyway, so that the client gets that error, not a permission error.
  */
 function displacesStatic(body: Register, context: ApplyContext): boolean {
   const path = instancePath(body.service, body.id);
   const existingNode = context.state.nodes.get(path);
   if (existingNode?.owner !== NO_SESSION || body.condition === 'ifFree') return false;
   if (isManagedBySender(path, context) || isCriticalManaged(path, context)) return false;
-  return body.takeover || hasAddress(existingNode, body);
+  return !hasExpiredOwner(path, context) && (body.takeover || hasAddress(existingNode, body));
 }
 
 /**

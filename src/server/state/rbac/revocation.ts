@@ -4,6 +4,7 @@
  * set of identities recorded when it last connected or registered an instance.
  */
 
+import { OUTLASTS_EXPIRY_VERSION } from '../../../common/model/access-versions.js';
 import type { RemoveRule, ReviewSession, SetRule } from '../../../common/model/command.js';
 import type { ReviewInstance } from '../../../common/model/health-commands.js';
 import {
@@ -29,10 +30,7 @@ export interface RevokedResources {
 const NOTHING_REVOKED: RevokedResources = { isSessionRevoked: false, nodes: [] };
 
 const TOKEN_IDENTITY_PREFIX = 'token:';
-/**
- * The timestamp used when previewing a rule change. No token has expired at time 0, so the preview
- * shows only the effect of the change.
- */
+/** A time at which no token has expired, so that a check sees only the effect of the rules. */
 const BEFORE_ANY_EXPIRY = 0;
 
 /**
@@ -99,17 +97,30 @@ export function canKeepInstance(
   );
 }
 
+/**
+ * Returns the time at which to check the token of the instance at `path`. Expiry only ends the right
+ * to write, and a managed instance needs no writes to stay registered.
+ */
+export function getTokenCheckTime(
+  path: string,
+  { extensions, version }: TreeState,
+  time: number,
+): number {
+  const isManaged = extensions.get(path)?.owner !== undefined;
+  return isManaged && version.current >= OUTLASTS_EXPIRY_VERSION ? BEFORE_ANY_EXPIRY : time;
+}
+
 /** Returns whether the path holds a managed instance that the policy no longer allows. */
 export function isRevokedInstance(
   path: string,
-  { extensions, nodes }: TreeState,
+  state: TreeState,
   { policy, time }: { readonly policy: RbacPolicy; readonly time: number },
 ): boolean {
-  const identities = extensions.get(path)?.owner?.identities;
+  const identities = state.extensions.get(path)?.owner?.identities;
   if (policy.mode !== 'enforce' || identities === undefined) return false;
-  const revision = nodes.get(path)!.stat.incarnation;
+  const revision = state.nodes.get(path)!.stat.incarnation;
   return (
-    hasInvalidToken({ identities, revision }, policy, time) ||
+    hasInvalidToken({ identities, revision }, policy, getTokenCheckTime(path, state, time)) ||
     !canKeepInstance(path, identities, policy)
   );
 }
@@ -120,16 +131,19 @@ export function isRevokedInstance(
  */
 export function* reviewOwners(state: TreeState, time: number): Iterable<OwnerReview> {
   const { sessions, extensions, rbac: policy } = state;
-  for (const session of sessions.values()) {
-    const { isSessionRevoked, nodes } = findRevokedResources(session, state, time);
-    const hasRevocations = isSessionRevoked || nodes.length > 0;
-    yield hasRevocations ? { kind: 'reviewSession', session: session.id } : undefined;
-  }
+  for (const session of sessions.values()) yield reviewSession(session, state, time);
   for (const { row } of extensions.records()) {
     const { path } = row;
     const isRevoked = isRevokedInstance(path, state, { policy, time });
     yield isRevoked ? { kind: 'reviewInstance', path } : undefined;
   }
+}
+
+/** Returns the command that removes what the policy no longer allows of one session, if anything. */
+export function reviewSession(session: SessionRecord, state: TreeState, time: number): OwnerReview {
+  const { isSessionRevoked, nodes } = findRevokedResources(session, state, time);
+  const hasRevocations = isSessionRevoked || nodes.length > 0;
+  return hasRevocations ? { kind: 'reviewSession', session: session.id } : undefined;
 }
 
 export type OwnerReview = ReviewSession | ReviewInstance | undefined;

@@ -100,13 +100,15 @@ test('a one-hour token is reported as expiring only in its second half, and only
   expect(await expiringTokenNames(admin)).toEqual(['used']);
 });
 
-test('a one-hour token is reported as expiring while it owns an instance without a session', async () => {
-  await addToken('job', { ttlMs: HOUR, expiresInMs: 20 * MINUTE });
+test('a one-hour token is reported as expiring only while it must renew a check of Consul', async () => {
   const consul = http.harness.member.protocolServers.at(-1)!.address;
-  const body = JSON.stringify({ Name: 'web', Port: 80 });
-  const options = { method: 'PUT', headers: bearer('job'), body };
-  expect((await fetch(`http://${consul}/v1/agent/service/register`, options)).status).toBe(200);
-  expect(await expiringTokenNames(admin)).toEqual(['job']);
+  for (const [name, Check] of Object.entries({ job: undefined, renewing: { TTL: '1m' } })) {
+    await addToken(name, { ttlMs: HOUR, expiresInMs: 20 * MINUTE });
+    const body = JSON.stringify({ Name: 'web', ID: name, Port: 80, Check });
+    const options = { method: 'PUT', headers: bearer(name), body };
+    expect((await fetch(`http://${consul}/v1/agent/service/register`, options)).status).toBe(200);
+  }
+  expect(await expiringTokenNames(admin)).toEqual(['renewing']);
 });
 
 test('a client is warned only about its own token and the tokens of namespaces that it operates', async () => {

@@ -8,6 +8,7 @@ import { mentioning } from '../../../support/assertions/errors.js';
 import { register, START_TIME_MS } from '../../../support/state/driver.js';
 import {
   A,
+  expireCheck,
   HOST,
   managed,
   readInstance,
@@ -161,7 +162,11 @@ describe('a review', () => {
         driver.execute({ kind: 'removeRule', ruleKind: 'token', name: 'web', ...AUDIT_INFO }),
       mentioning(OWNER),
     ],
-    ['has expired', (driver) => Object.assign(driver, { time: EXPIRES_AT + 1 }), TOKEN_EXPIRED],
+    [
+      'has expired in cluster version 13',
+      (driver) => Object.assign(driver, { time: EXPIRES_AT + 1 }),
+      TOKEN_EXPIRED,
+    ],
     ['lost its permission', (driver) => driver.execute(demotion), mentioning(OWNER)],
   ])('removes an instance whose token %s, and the departure says so', (_, revoke, actorReason) => {
     const driver = setUp();
@@ -169,6 +174,15 @@ describe('a review', () => {
     expect(dueCommands(driver)).toEqual([REVIEW]);
     driver.execute(REVIEW);
     expect(driver.tree.departures('web')).toMatchObject([{ reason: 'revoked', actorReason }]);
+  });
+
+  it('keeps an instance whose token has expired, which can still become a suspect', () => {
+    const driver = setUp();
+    driver.execute({ kind: 'raiseVersion', version: 14 });
+    driver.time = EXPIRES_AT + 1;
+    expect([dueCommands(driver), driver.apply(REVIEW).events]).toEqual([[], []]);
+    driver.execute(expireCheck(driver, 'x'));
+    expect(readInstance(driver)).toMatchObject({ suspect: true });
   });
 
   it('is predicted by the preview of a rule change', () => {
