@@ -57,7 +57,8 @@ function register(service: string, port: number, ...options: string[]): Process 
 
 async function getState(service: string): Promise<string | undefined> {
   const { instances } = await client.instances(service);
-  return instances.find(({ id }) => id === 'a')?.state;
+  const instance = instances.find(({ id }) => id === 'a');
+  return instance?.suspect ? 'SUSPECT' : instance?.state;
 }
 
 async function waitForState(service: string, state: string | undefined): Promise<void> {
@@ -76,9 +77,9 @@ describe('an already running server', () => {
     await waitForState('http', 'DOWN');
     respond = (response) => response.end('well');
     await waitForState('http', 'UP');
-    // Accept the request but never respond.
+    // Accept the request but never respond. The service has no other instance, so it is still served.
     respond = () => undefined;
-    await waitForState('http', 'DOWN');
+    await waitForState('http', 'SUSPECT');
     // Wait for the log line before sending the signal. It is printed only after the cluster
     // responds, and the signal would cancel that call.
     await expect.poll(() => registrar.err, POLL_OPTIONS).toMatch(/DOWN\b.*\b200ms\b.*\n$/);

@@ -11,6 +11,8 @@ import { KINDS } from '../../../support/clusters/sample-data.js';
 export const NAMES = ['checkpointed', 'logged'];
 /** The services that the agent and the SDK have cached. */
 export const CACHED_SERVICES = ['logged', 'logged-split', 'logged-paused'];
+/** Prometheus's `wait`, with which Consul's list also has the instances without traffic. */
+const MONITOR_QUERY = 'wait=120000ms';
 
 export async function callConsul(port: number, path: string, options: ConsulOptions = {}) {
   const { body, token } = options;
@@ -130,7 +132,7 @@ export async function readAgent(port: number) {
     ]),
     checks: checks.map(({ CheckID, ServiceID, Notes }) => [CheckID, ServiceID, Notes]).sort(),
     cached: await mapByName(CACHED_SERVICES, async (service) =>
-      (await callConsul(port, `health/service/${service}`)).map(toConsulFields),
+      (await callConsul(port, `health/service/${service}?${MONITOR_QUERY}`)).map(toConsulFields),
     ),
   });
 }
