@@ -258,8 +258,8 @@ export function selectReference(
   const medians = references.flatMap(({ medianMs }) => medianMs ?? []);
   const isUntimed = references.length > 0 && medians.length === 0;
   return {
-    counts:
-      identityResults.find((sample) => failsMore(sample, primaryReference)) ?? primaryReference,
+    // Even one failed call counts here, or an outage would be blamed on the new version.
+    counts: candidates.find((sample) => failsMore(sample, primaryReference)) ?? primaryReference,
     clientErrorShare: isUntimed ? undefined : Math.max(0, ...references.map(clientErrorShare)),
     medianMs: medians.length === 0 ? undefined : Math.max(...medians),
   };

@@ -17,3 +17,14 @@ test('the old servers that stop during an evacuation are not a scale-in', () => 
   expect(next(false).split.weight).toBe(100);
   expect(next(true)).toMatchObject({ split: { weight: 25 }, wait: { cause: 'capacity' } });
 });
+
+test('an outage of both versions causes no rollback, however few calls a caller has sent to the old one', () => {
+  const failed = (count: number) => calls(count, { failures: count });
+  const busy = { old: failed(189), new: failed(11) };
+  for (const oldCount of [1, 2, 4, 5, 50])
+    for (const quietCallers of [1, 2, 20]) {
+      const quiet = Array(quietCallers).fill({ old: failed(oldCount), new: failed(8) });
+      const next = decide(INITIAL_ROLLOUT, { reports: toSplitReports([busy, ...quiet]) });
+      expect(next.state, `${quietCallers} callers with ${oldCount} calls`).toBe('running');
+    }
+});
