@@ -75,7 +75,7 @@ export class ContainerServices {
     const { engineCheck, startedAt } = definition;
     const checks = [engineCheck, ...definition.checks];
     const record = fromDefinition({ ...definition, checks }, previous, { incarnation, time });
-    // `fromDefinition` keeps the previous result of every check.
+    // `fromDefinition` keeps the previous result of the engine's check.
     const extension = withCheck(record.extension, engineCheck, toStamp(time));
     return { ...record, extension, container: { id, startedAt } };
   }

@@ -1,6 +1,7 @@
 /** Applies the services of the service files to the instance table. */
 import { sleep } from '../../common/lib/time/timeout.js';
 import { invalidArgument } from '../../common/model/errors.js';
+import { isHostEntry } from '../../common/model/host-checks.js';
 import type { AgentContext, PreparedChange } from '../context.js';
 import {
   fromDefinition,
@@ -28,11 +29,14 @@ export class FileServices {
   readonly #deps: FileServicesDeps;
   /** The records of the previous run, which supply the check results for the first commit. */
   #stored: ReadonlyMap<string, InstanceRecord> | undefined;
+  /** False until the first commit if the instances of the previous run have left the catalog. */
+  #isServing: boolean;
   /** The messages for the services that the agent itself rejected in the latest change. */
   #rejections: string[] = [];
 
-  constructor(deps: FileServicesDeps, stored: readonly InstanceRecord[]) {
+  constructor(deps: FileServicesDeps, stored: readonly InstanceRecord[], isResumed: boolean) {
     this.#deps = deps;
+    this.#isServing = isResumed;
     this.#stored = new Map(stored.map((record) => [toKey(record.spec), record]));
   }
 
@@ -90,17 +94,23 @@ export class FileServices {
     invalidFiles: readonly string[],
   ): Promise<void> {
     const { table, sessions, instanceFiles } = this.#deps;
+    const earlier = [
+      ...table.entries.map(({ record }) => record),
+      ...(this.#stored?.values() ?? []),
+    ];
+    const hostEntries = earlier.filter(({ spec }) => isHostEntry(spec));
     for (const entry of table.entries) {
       const { record } = entry;
       if (isFromServiceFile(record) && !keys.has(toKey(record.spec))) void table.discard(entry);
     }
     for (const service of services) {
       try {
-        void table.set(this.#toRecord(service));
+        void table.set(this.#toRecord(service, hostEntries));
       } catch (error) {
         this.#logRejection(service, (error as Error).message);
       }
     }
+    this.#isServing = true;
     if (this.#stored !== undefined) {
       for (const [key, record] of this.#stored) {
         if (table.get(key) !== undefined) continue;
@@ -113,7 +123,8 @@ export class FileServices {
     await instanceFiles.flush();
   }
 
-  #toRecord(service: ServiceDefinition): InstanceRecord {
+  /** `hostEntries` are the records of the host's checks before the change. */
+  #toRecord(service: ServiceDefinition, hostEntries: readonly InstanceRecord[]): InstanceRecord {
     const { table, context } = this.#deps;
     const key = toKey(service.spec);
     const current = table.get(key)?.record;
@@ -126,7 +137,13 @@ export class FileServices {
     const previous = isTakeover ? undefined : (current ?? this.#stored?.get(key));
     const incarnation = previous?.incarnation ?? table.nextIncarnation();
     const time = context.time.wallMs();
-    return fromDefinition(service, previous, { incarnation, time });
+    // Each check of the host is an instance of its own, so a new one has no earlier record.
+    const replaced = current ?? previous;
+    const records = isHostEntry(service.spec) ? hostEntries : replaced && [replaced];
+    const earlierChecks = this.#isServing
+      ? records?.flatMap(({ extension }) => extension.health.checks)
+      : undefined;
+    return fromDefinition(service, previous, { incarnation, time, earlierChecks });
   }
 
   #logRejection({ file, spec }: ServiceDefinition, error: string): void {

@@ -11,6 +11,7 @@ import {
   isNewResult,
   toExtensionSpec,
   withMaintenance,
+  withoutCheck,
   withResult,
 } from '../../common/model/extension-changes.js';
 import {
@@ -26,7 +27,8 @@ import type { InstanceExtension, ManagedFilter } from '../../common/model/instan
 import { validateName } from '../../common/model/path.js';
 import type { InstanceRef } from '../../protocols/api/managed-instances.js';
 import { toIdentity } from './identities.js';
-import type { CommandProbe, LocalCheck, ServiceDefinition } from './service-definition.js';
+import { type DefinedCheck, findSameCheck, toProvisionalResult } from './inherited-results.js';
+import type { CommandProbe, ServiceDefinition } from './service-definition.js';
 
 export interface InstanceRecord {
   /** An empty address stands for the address of this host. */
@@ -66,6 +68,13 @@ export function toStamp(time: number) {
   return { revision: NO_INDEX, time };
 }
 
+interface DefinitionOptions {
+  readonly incarnation: number;
+  readonly time: number;
+  /** The checks whose status a new check takes. Without them, it has its initial status. */
+  readonly earlierChecks?: readonly HealthCheck[] | undefined;
+}
+
 export function fromDefinition(
   {
     file,
@@ -73,24 +82,30 @@ export function fromDefinition(
     checks,
     protocolData,
     token,
-  }: Omit<ServiceDefinition, 'checks'> & {
-    readonly checks: readonly (CheckSpec & Pick<LocalCheck, 'command'>)[];
-  },
+  }: Omit<ServiceDefinition, 'checks'> & { readonly checks: readonly DefinedCheck[] },
   previous: InstanceRecord | undefined,
-  { incarnation, time }: { readonly incarnation: number; readonly time: number },
+  { incarnation, time, earlierChecks }: DefinitionOptions,
 ): InstanceRecord {
-  // `applyExtensionSpec` keeps the result of every kind of check except that of a command.
-  const keepResult = (check: CheckSpec): CheckSpec => {
-    return { ...check, ...pickResult(findCheck(previous?.extension, check.id) ?? check) };
-  };
-  const extensionSpec = { checks: checks.map(keepResult), ...(protocolData && { protocolData }) };
+  let extension = previous?.extension;
+  const specs: CheckSpec[] = [];
+  for (const check of checks) {
+    const same = previous && findSameCheck(check, previous);
+    // `applyExtensionSpec` would keep the result of the other check that had this ID.
+    if (extension && same?.id !== check.id)
+      extension = withoutCheck(extension, check.id, toStamp(time));
+    // A better initial status is one that the file states.
+    const isProvisional = earlierChecks !== undefined && check.status === 'critical';
+    const result = same ?? (isProvisional ? toProvisionalResult(earlierChecks) : check);
+    specs.push({ ...check, ...pickResult(result) });
+  }
+  const extensionSpec = { checks: specs, ...(protocolData && { protocolData }) };
   return {
     spec: { ...spec, registeredAt: previous?.spec.registeredAt ?? time },
     file,
     token,
     incarnation,
     ...(previous?.isReplaced && { isReplaced: true }),
-    extension: applyExtensionSpec(previous?.extension, extensionSpec, toStamp(time)),
+    extension: applyExtensionSpec(extension, extensionSpec, toStamp(time)),
     commands: new Map(checks.flatMap(({ id, command }) => (command ? [[id, command]] : []))),
   };
 }

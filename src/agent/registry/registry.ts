@@ -70,7 +70,7 @@ export async function startRegistry(
   const hostFiles = new StateFiles<string>(context, 'host', onWriteError);
   const idFiles = new StateFiles<string>(context, 'id', onWriteError);
   const bootId = await context.readBootId();
-  const records = await loadRecords(context, instanceFiles, bootId);
+  const { records, isResumed } = await loadRecords(context, instanceFiles, bootId);
   const [hostMaintenance] = await hostFiles.load();
   const agentId = await loadAgentId(context, idFiles);
   const sessions = new Sessions(context, sessionFiles, await sessionFiles.load(), agentId);
@@ -88,7 +88,7 @@ export async function startRegistry(
     await instanceFiles.tryWrite(toKey(record.spec), undefined);
   }
   const fileRecords = records.filter(isFromServiceFile);
-  const fileServices = new FileServices({ ...deps, table }, fileRecords);
+  const fileServices = new FileServices({ ...deps, table }, fileRecords, isResumed);
   const identities = new RecentIdentities();
   let stopped: Promise<void> | undefined;
   const stopRecording = keepRecordingRun(context, [instanceFiles, sessionFiles, idFiles]);
@@ -125,16 +125,21 @@ function toRefusal({ record, registration }: Entry): RefusedRegistration[] {
   return error && isRejection(error) ? [{ service: record.spec.service, code: error.code }] : [];
 }
 
-/** After a stop that outlasts the sessions, results that are older than their TTL are discarded. */
+/**
+ * After a stop that outlasts the sessions, results that are older than their TTL are discarded.
+ * `isResumed` is true if the stop was shorter, and the host has not rebooted.
+ */
 async function loadRecords(
   context: RegistryContext,
   files: StateFiles<StoredInstance>,
   bootId: string,
-): Promise<InstanceRecord[]> {
+): Promise<{ records: InstanceRecord[]; isResumed: boolean }> {
   const downtimeMs = await readDowntimeMs(context);
   const time = context.time.wallMs();
-  const records = (await files.load()).map((file) => fromStoredInstance(file, { bootId, time }));
-  if (downtimeMs <= context.settings.sessionTimeoutMs + RECORD_INTERVAL_MS) return records;
+  const stored = await files.load();
+  const records = stored.map((file) => fromStoredInstance(file, { bootId, time }));
+  if (downtimeMs <= context.settings.sessionTimeoutMs + RECORD_INTERVAL_MS)
+    return { records, isResumed: stored.some((file) => file.bootId === bootId) };
   const expire = async (record: InstanceRecord): Promise<InstanceRecord> => {
     const expired = expireChecks(record, downtimeMs, time);
     // The next start must not find the old results, because it will see only a short stop.
@@ -142,7 +147,7 @@ async function loadRecords(
       await files.tryWrite(toKey(record.spec), toStoredInstance(expired, bootId));
     return expired;
   };
-  return Promise.all(records.map(expire));
+  return { records: await Promise.all(records.map(expire)), isResumed: false };
 }
 
 /**

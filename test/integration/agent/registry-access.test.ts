@@ -248,13 +248,14 @@ test("a critical node check makes the agent's services DOWN even if the cluster 
     id: 'a@host9',
     port: 1,
   });
+  const addExpiredCheck = () => agent.reload(files).then(() => agent.time.advance(HOUR_MS));
   await agent.reload([passing, files[1]!]);
   await expectState('UP');
-  await agent.reload(files);
+  await addExpiredCheck();
   await expectState('DOWN');
   await agent.reload(files.slice(1));
   await expectState('UP');
-  await agent.reload(files);
+  await addExpiredCheck();
   await expectState('DOWN');
   await admin.admin.access.setRoles('token:ledger', ['service']);
   await agent.registry.findRefusals();
