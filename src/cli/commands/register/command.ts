@@ -47,6 +47,7 @@ import {
   waitForOpenPort,
 } from './arguments.js';
 import { toPeriodicChecks } from './checks.js';
+import { findManagerWarning } from './process-managers.js';
 import { listUdpAddresses } from './udp-ports.js';
 
 const HELP = `
@@ -58,8 +59,9 @@ If the port is already open and a live registration has the ID, COMMAND starts, 
 only once the ID is free, unless you specify --takeover.
 Signals are forwarded to COMMAND; SIGINT and SIGTERM only after the instance is DRAINING and its callers know.
 That takes up to 20 s if some poll, so raise a process manager's stop timeout of 10 s to at least 30 s.
-The manager must signal only this command: set KillMode=mixed in systemd, and --no-treekill in PM2. When
-COMMAND exits, the instance is deregistered and this command exits with the same exit code or signal.
+The manager must signal only this command: set KillMode=mixed in systemd, and --no-treekill in PM2.
+It warns at its start if these settings are missing.
+When COMMAND exits, the instance is deregistered and this command exits with the same exit code or signal.
 If it fails or is killed without having been asked to stop, the instance is marked DOWN, and counts as lost.
 Without COMMAND the instance stays registered until Ctrl-C.
 
@@ -288,6 +290,9 @@ async function runAndRegister(
     },
     () => undefined,
   );
+  void findManagerWarning(doneController.signal).then((warning) => {
+    if (warning !== undefined) note(`rollcall: ${service}: ${warning}`);
+  });
   if (IS_WINDOWS)
     note(`rollcall: on Windows, Ctrl-C stops ${commandLine[0]} without waiting for the drain`);
   const programExit = await runProgram(commandLine, {
