@@ -4,6 +4,7 @@ import * as v from 'valibot';
 import { isSeq, LineCounter, parseAllDocuments } from 'yaml';
 import { applySpecDefaults } from '../../common/catalog/registration-spec.js';
 import { isJsonObject } from '../../common/codec/untrusted-json.js';
+import { needsVerification } from '../../common/health/local/certificate-default.js';
 import { toProbeSettings } from '../../common/health/local/check-options.js';
 import {
   type InstanceEndpoint,
@@ -65,6 +66,10 @@ function integer(min: number, max: number) {
   );
 }
 
+const BOOLEAN = v.pipe(
+  v.picklist(['true', 'false'], 'must be true or false'),
+  v.transform((text) => text === 'true'),
+);
 const PORT = integer(1, PORT_MAX);
 const DURATION = v.pipe(
   TEXT,
@@ -109,6 +114,7 @@ const URL_CHECK = keys({
   url: TEXT,
   method: v.optional(TEXT),
   headers: v.optional(mapOf(TEXT)),
+  'tls-skip-verify': v.optional(BOOLEAN),
 });
 const COMMAND_CHECK = keys({
   ...SCHEDULE_KEYS,
@@ -228,19 +234,18 @@ function toSchedule(
 }
 
 function parseTarget(
-  { url, method, headers }: v.InferOutput<typeof URL_CHECK>,
+  { url, method, headers, 'tls-skip-verify': tlsSkipVerify }: v.InferOutput<typeof URL_CHECK>,
   endpoint: InstanceEndpoint,
 ): Probe['target'] {
   const hasHost = Object.keys(headers ?? {}).some((name) => name.toLowerCase() === 'host');
   const allHeaders =
     isRelativeProbeUrl(url) && !hasHost ? { ...headers, host: PROXY_HOST } : headers;
-  // A server is usually checked at an address that its certificate does not name.
   const settings = toProbeSettings({
     id: '',
     probe: url,
     method,
     headers: allHeaders,
-    tlsSkipVerify: true,
+    tlsSkipVerify: tlsSkipVerify ?? !needsVerification({ probe: url, headers }, endpoint),
   });
   const target = parseProbeUrl(url, endpoint, settings);
   // The URL is not quoted, because it may contain a password.

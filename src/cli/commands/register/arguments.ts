@@ -26,7 +26,6 @@ export interface RegisterFlags extends CheckFlags {
   readonly port?: number | 'auto';
   readonly id?: string;
   readonly advertise?: string;
-  readonly protocol?: string;
   readonly state?: api.InstanceState;
   readonly static?: true;
   readonly sessionTimeout?: number;

@@ -1,13 +1,17 @@
 /** Builds the health checks of `rollcall register` from its flags. */
+import { needsVerification } from '../../../common/health/local/certificate-default.js';
 import { validatePeriodicChecks } from '../../../common/health/local/check-options.js';
 import { PLACEHOLDER_ENDPOINT, parseProbeUrl } from '../../../common/health/probe-target.js';
 import type { PeriodicCheck } from '../../../common/model/periodic-check.js';
 import { UsageError } from '../../errors.js';
 
 export interface CheckFlags {
+  readonly address?: string;
+  readonly protocol?: string;
   readonly check?: readonly string[];
   readonly checkMethod?: string;
   readonly checkHeader?: Readonly<Record<string, string>>;
+  readonly checkTlsSkipVerify?: true;
   readonly checkInterval: number;
   readonly checkTimeout: number;
   readonly checkRise: number;
@@ -22,6 +26,10 @@ export function toPeriodicChecks(flags: CheckFlags): PeriodicCheck[] {
     const flag = method === undefined ? '--check-header' : '--check-method';
     throw new UsageError(`${flag} needs an HTTP check`, 'add --check /health');
   }
+  // Without --address, a path refers to a server on this machine.
+  const { address = PLACEHOLDER_ENDPOINT.address, protocol = PLACEHOLDER_ENDPOINT.protocol } =
+    flags;
+  const instance = { ...PLACEHOLDER_ENDPOINT, address, protocol };
   const checks = urls.map((probe, i) => ({
     id: toCheckId(urls, i),
     probe,
@@ -30,8 +38,9 @@ export function toPeriodicChecks(flags: CheckFlags): PeriodicCheck[] {
     successesBeforePassing: flags.checkRise,
     failuresBeforeCritical: flags.checkFall,
     ...(kinds[i] === 'http' && { method, headers }),
-    // A server is usually checked at an address that its certificate does not name.
-    ...(kinds[i] !== 'tcp' && { tlsSkipVerify: true }),
+    ...(kinds[i] !== 'tcp' && {
+      tlsSkipVerify: flags.checkTlsSkipVerify ?? !needsVerification({ probe, headers }, instance),
+    }),
   }));
   try {
     validatePeriodicChecks(checks);

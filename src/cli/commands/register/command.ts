@@ -67,8 +67,9 @@ Without COMMAND the instance stays registered until Ctrl-C.
 
 With --check: STARTING until every check has succeeded, UP after --check-rise successes in a row, DOWN after
 --check-fall failures in a row of any check. http(s):// succeeds with a status of 2xx, or with 429, which is a
-warning; tcp:// when it connects; grpc(s):// when grpc.health.v1 reports SERVING. Redirects are not followed, and
-certificates are not verified. Without a host (/health, :8081/health) the instance's own address is checked.
+warning; tcp:// when it connects; grpc(s):// when grpc.health.v1 reports SERVING. Redirects are not followed.
+Without a host (/health, :8081/health) the instance's own address is checked. A certificate is verified only
+if the check sends headers or a password to another machine; name a private CA in NODE_EXTRA_CA_CERTS.
 The start of a failed response becomes the check's output, which every reader of the service can see.
 
 With --static this command returns immediately and the instance stays until \`rollcall deregister\`. With --check
@@ -86,6 +87,7 @@ export function addRegister(program: Command): void {
   command
     .option('--check-method <method>', 'method of the HTTP checks; default: GET')
     .option('--check-header <header>', '"name: value" for the HTTP checks, repeatable', parseHeader)
+    .option('--check-tls-skip-verify', 'send the headers of HTTPS checks to any certificate')
     .duration('--check-interval <duration>', 'time between health checks', 5_000)
     .duration('--check-timeout <duration>', 'timeout of each health check', 2_000)
     .option('--check-rise <n>', 'consecutive successes that mark it UP', parsePositiveInteger, 2)
