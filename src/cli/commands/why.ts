@@ -52,7 +52,7 @@ import { groupBy } from '../../common/lib/collections/group-by.js';
 import { isLoss } from '../../common/model/cluster-events.js';
 import { getHostName } from '../../common/model/hosts.js';
 import { getDisplayState } from '../../common/model/instance.js';
-import { hasReason } from '../../common/model/instance-status.js';
+import { awaitsReclaim, hasReason } from '../../common/model/instance-status.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../common/model/limits.js';
 import { getCopyRegion, LOCAL_ONLY, toOriginalId } from '../../common/model/regions.js';
 import type { VersionPolicy, VersionSummary } from '../../common/model/split.js';
@@ -258,21 +258,15 @@ function toSuspectJson({ source, served, timeoutMs, timedOutAt, expiresAt }: Rem
 const FLAPS_MIN = 3;
 const FLAP_WINDOW_MS = 3_600_000;
 
-/**
- * Describes an instance restored from a backup. If it had a session, its server has one minute from
- * the member's start to re-register.
- */
-function describeRestored({ instance, session, restored }: CurrentInstance, now: number): string[] {
+/** Describes an instance that was restored from a backup and has not timed out yet. */
+function describeRestored({ instance, session, restored }: CurrentInstance): string[] {
   if (hasReason(instance, 'restored') && session === 0)
     return [
       'It is a suspect: it was restored from a backup, and none of its checks has had a response or a heartbeat since.',
     ];
   if (restored === undefined) return [];
-  const until = restored.openedAt + restored.timeoutMs;
-  const deadlineText =
-    until > now ? `in about ${describeDuration(until - now)}` : 'within a minute';
   return [
-    `It ${restored.label}, and its server has not re-registered since: unless it does, it is deregistered ${deadlineText}.`,
+    `It ${restored.label}, and its server has not re-registered since: unless it does, it times out within ${describeDuration(restored.timeoutMs)} of the first registration in this cluster.`,
   ];
 }
 
@@ -290,7 +284,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...(current === undefined ? [] : describeAddressError(current.instance)),
     ...explainXdsExclusion(current?.serviceInstances ?? [], current?.versions, details.id),
     ...describeEndpointSharers(current?.endpointSharers),
-    ...(current === undefined ? [] : describeRestored(current, now)),
+    ...(current === undefined ? [] : describeRestored(current)),
     // If it has left, this follows the description of how it left.
     ...(current || !lastDeparture ? describeSuspicion(details, now) : []),
     ...(override === undefined ? [] : [describeOverride(override, now)]),
@@ -586,7 +580,7 @@ interface CurrentInstance {
   /** Set only while the instance is STARTING. */
   readonly starting?: StartingDetails | undefined;
   /** The placeholder session that keeps a restored instance listed. Its label says why. */
-  readonly restored?: { label: string; openedAt: number; timeoutMs: number } | undefined;
+  readonly restored?: { label: string; timeoutMs: number } | undefined;
 }
 
 /**
@@ -681,8 +675,7 @@ async function fetchCurrentInstance(
     changedTime: modifyTime,
     session: owner,
     starting: await diagnoseStarting(client, instance, owner),
-    restored:
-      hasReason(instance, 'restored') && owner ? await client.admin.session(owner) : undefined,
+    restored: awaitsReclaim(instance) && owner ? await client.admin.session(owner) : undefined,
   };
 }
 

@@ -270,7 +270,7 @@ export function describeRestored(
     isReplacing
       ? `it replaces ${cluster}: members of the old cluster stop permanently when they learn about it`
       : 'it is a separate cluster: members of the original cluster are not affected',
-    'instances that had a session stay registered for one minute after startup, and reclaim their registrations when they reconnect',
+    'instances that had a session stay registered until they time out, and reclaim their registrations when they reconnect',
     ...describeSessionless(restoreResult.sessionlessServices),
     ...describePromoted(restoreResult.promotedServices),
     `start ${self.name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +

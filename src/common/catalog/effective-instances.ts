@@ -78,8 +78,7 @@ const needsNoRouting = memoizeWeak(
 
 /**
  * Returns whether routing would leave the service's instances unchanged: it has no version policy,
- * and no instance has weight 0 or was restored from a backup. Memoized, because every subscriber
- * asks at every change.
+ * and no instance has weight 0. Memoized, because every subscriber asks at every change.
  */
 export const isUnrouted = memoizeWeak(
   ({ instances, settings }: Service) =>

@@ -6,7 +6,7 @@
 
 import { FAIL_OPEN_FIELD, ON } from '../codec/balancing-fields.js';
 import type { Instance, RememberedSuspect } from '../model/instance.js';
-import { type Condition, getCondition, hasTimeout } from '../model/instance-status.js';
+import { type Condition, getCondition, hasReason, hasTimeout } from '../model/instance-status.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { SettingsWithRelease } from '../model/release.js';
 import type { VersionPolicy } from '../model/split.js';
@@ -179,14 +179,17 @@ export function isLocalHealthy(instance: Candidate): boolean {
 /**
  * Returns the suspects that are served if their versions have no healthy instance: all of them,
  * unless there is a substitute, such as a healthy idle version. Only a burst of timeouts outranks
- * that, because it indicates a partition, which must not release an untested version.
+ * that, because it indicates a partition, which must not release an untested version. Restored
+ * instances time out together in any case.
  */
 function findLastResort<S extends Suspect>(
   suspects: readonly S[],
   hasSubstitute: boolean,
 ): ReadonlySet<S> {
   if (!hasSubstitute) return new Set(suspects);
-  const sortedSuspects = suspects.toSorted((a, b) => a.timedOutAt - b.timedOutAt);
+  const sortedSuspects = suspects
+    .filter((it) => !hasReason(it, 'restored'))
+    .sort((a, b) => a.timedOutAt - b.timedOutAt);
   const burstSuspects = new Set<S>();
   for (let end = SUSPECT_BURST_MIN; end <= sortedSuspects.length; end++) {
     const start = end - SUSPECT_BURST_MIN;

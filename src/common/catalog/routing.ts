@@ -9,7 +9,7 @@
 
 import { groupBy, memoizeWeak } from '../lib/collections/group-by.js';
 import { hasPort, type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
-import { hasReason, type InstanceStatus, type StatusReason } from '../model/instance-status.js';
+import type { InstanceStatus, StatusReason } from '../model/instance-status.js';
 import type { Split, VersionPolicy } from '../model/split.js';
 import type { ServiceState } from './catalog-reader.js';
 import { matchesFilter, toFilterKey } from './instance-filter.js';
@@ -26,11 +26,6 @@ import {
 const PERCENT = 100;
 /** The largest weight of an SRV record. */
 export const WEIGHT_MAX = 65_535;
-/**
- * Instances restored from a backup may no longer exist. They receive traffic only until this
- * percentage of the service's UP instances has registered again.
- */
-const RESTORED_UNTIL_PERCENT = 50;
 /** Maximum number of filters whose results are cached per revision of a service. */
 export const CACHED_FILTERS_MAX = 64;
 
@@ -93,7 +88,10 @@ export function route<T extends Routable>(
   return { ...selection, sides: { old: sides.get('old')!, new: sides.get('new')! } };
 }
 
-/** Why an instance receives no traffic although its status would allow it. */
+/**
+ * Why an instance receives no traffic although its status would allow it. Only members of version
+ * 0.1 report `restored_not_needed`.
+ */
 export type RouteReason = 'standby_region' | 'restored_not_needed' | 'idle_version' | 'zero_weight';
 
 /** A reason of the instance's own status, or one that depends on the other instances. */
@@ -137,7 +135,6 @@ export function explainRoute(
     const isUnselectedCopy = region !== undefined && !listed.has(id);
     const others: RouteReason[] = [];
     if (isStandby(instance) || isUnselectedCopy) others.push('standby_region');
-    else if (routable.has(id) && !available.has(id)) others.push('restored_not_needed');
     if (available.size > 0 && isIdle(instance)) others.push('idle_version');
     if (hasWeightedEndpoint && !hasWeight(instance)) others.push('zero_weight');
     const isEligible = isUnselectedCopy ? isRoutable(instance) : routable.has(id);
@@ -190,12 +187,7 @@ function allReceiveTraffic(instances: readonly Routable[]): boolean {
 
 function availableInstances<T extends Routable>(instances: readonly T[]): readonly T[] {
   if (instances.every((instance) => isCapacity(instance) && !isStandby(instance))) return instances;
-  const upInstances = instances.filter((instance) => isRoutable(instance) && !isStandby(instance));
-  const nonRestoredInstances = upInstances.filter((instance) => !hasReason(instance, 'restored'));
-  return countInstances(nonRestoredInstances) * PERCENT >=
-    RESTORED_UNTIL_PERCENT * countInstances(upInstances)
-    ? nonRestoredInstances
-    : upInstances;
+  return instances.filter((instance) => isRoutable(instance) && !isStandby(instance));
 }
 
 export function countInstances(instances: readonly Pick<Routable, 'multiplicity'>[]): number {
@@ -305,16 +297,11 @@ export function memoizeByService<Result>(
 
 /**
  * Returns whether routing may change this instance's weight even without a traffic split: it has
- * weight 0, no port, is from a backup, or its service has failed over. If no instance needs routing, changes can be forwarded to
- * subscribers unmodified.
+ * weight 0, no port, or its service has failed over. If no instance needs routing, changes can be
+ * forwarded to subscribers unmodified.
  */
 export function needsRouting(instance: Routable): boolean {
-  return (
-    instance.weight === 0 ||
-    hasReason(instance, 'restored') ||
-    !hasPort(instance) ||
-    isStandby(instance)
-  );
+  return instance.weight === 0 || !hasPort(instance) || isStandby(instance);
 }
 
 /** Returns whether an instance from `effectiveInstances` receives traffic, even as a suspect. */
@@ -327,8 +314,7 @@ export function explainEffective(instance: Routable): TrafficExplanation {
   const { reasons = [] } = instance;
   if (receivesTraffic(instance) || !isRoutable(instance))
     return { receivesTraffic: receivesTraffic(instance), reasons };
-  const cause = hasReason(instance, 'restored') ? 'restored_not_needed' : 'zero_weight';
-  return { receivesTraffic: false, reasons: [cause, ...reasons] };
+  return { receivesTraffic: false, reasons: ['zero_weight', ...reasons] };
 }
 
 /** Like `effectiveInstances`, but only the instances that receive traffic. */

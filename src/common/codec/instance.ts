@@ -44,7 +44,13 @@ const UTF8_ENCODER = new TextEncoder();
 const UTF8_DECODER = new TextDecoder();
 
 /** The instance data in a node. Registering again rewrites it, which clears the marker. */
-type StoredInstanceSpec = InstanceSpec & { readonly marker?: SuspectMarker };
+type StoredInstanceSpec = InstanceSpec & Readonly<Markers>;
+
+interface Markers {
+  marker?: SuspectMarker;
+  /** Set if it is from a backup and has timed out without registering again. */
+  isUnreclaimed?: true;
+}
 
 /**
  * Returns the path of a service's node. If the service name has a namespace prefix, the path starts
@@ -106,6 +112,7 @@ const SPEC_FIELDS: ReadonlySet<string> = new Set([
   'registrationTimeUTC',
   'enabled',
   'suspect',
+  'unreclaimed',
 ]);
 
 /**
@@ -194,6 +201,18 @@ export function isRestored(data: Uint8Array): boolean {
   return parseObject(data)?.suspect === true;
 }
 
+/**
+ * Returns the data with which a restored instance becomes a timed-out suspect. It keeps the reason
+ * `restored`, so that callers with a newer list than the backup's can still ignore it.
+ */
+export function markAsUnreclaimed(data: Uint8Array): Uint8Array {
+  if (!isRestored(data)) return data;
+  const fields = splitFields(UTF8_DECODER.decode(data));
+  fields.delete('suspect');
+  fields.set('unreclaimed', 'true');
+  return UTF8_ENCODER.encode(joinFields(fields));
+}
+
 /** Undoes `markAsSuspect` for a restored instance. */
 export function unmarkRestored(data: Uint8Array): Uint8Array {
   if (!isRestored(data)) return data;
@@ -241,6 +260,7 @@ export function buildInstance(
     hasValidAddress: validateInstanceUrl(spec) === undefined,
     isCopy: region !== undefined,
     marker: spec.marker,
+    isUnreclaimed: spec.isUnreclaimed === true,
     override,
     health,
   });
@@ -355,7 +375,7 @@ export function decodeSpec(
   const tags = parseTags(json.tags);
   // A Curator client has port 0 only by mistake: it has registered before it listens.
   const state = parseState(json.state, port > 0 && json.enabled);
-  const spec: InstanceSpec & { marker?: SuspectMarker } = {
+  const spec: InstanceSpec & Markers = {
     service,
     id,
     address,
@@ -372,6 +392,7 @@ export function decodeSpec(
   };
   if (json.suspect === true) spec.marker = 'restored';
   else if (json.suspect === 'session' || json.suspect === 'probe') spec.marker = json.suspect;
+  if (json.unreclaimed === true) spec.isUnreclaimed = true;
   return spec;
 }
 

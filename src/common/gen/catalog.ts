@@ -741,7 +741,6 @@ export interface InstancesRequest {
    * - At 0% or 100%, the idle version is omitted, unless the other version has no instance in state
    * UP.
    * - If all instances in state UP have weight 0, they get equal positive weights.
-   * - Instances restored from a backup get weight 0 once half of the instances have re-registered.
    */
   readonly appliesSplits: boolean;
   /**
@@ -1017,7 +1016,7 @@ export interface InstanceExplanation {
   readonly receivesTraffic: boolean;
   /**
    * Without traffic: all causes, the decisive one first. With traffic: those in spite of which it is
-   * served. Those of `Instance.reasons`, standby_region, restored_not_needed, idle_version or zero_weight.
+   * served. Those of `Instance.reasons`, standby_region, idle_version or zero_weight.
    */
   readonly reasons: readonly string[];
   /** "receives traffic", "receives traffic, although ..." or "receives no traffic, because ...". */

@@ -25,6 +25,7 @@ const VERSION_FEATURES: readonly string[] = [
   "a service's token covers /groups/NAME, and Consul's keys below service/NAME and locks/NAME; " +
     'a Consul registration outlasts the expiry of its token; ' +
     'a drain that leaves only a canary needs --force; ' +
+    'a restored instance has its own timeout; ' +
     'an undrained instance waits for a new result of its checks',
 ];
 
@@ -36,6 +37,9 @@ export const RECHECK_VERSION = 14;
 
 /** The cluster version from which a drain that leaves only a canary needs confirmation. */
 export const CANARY_GUARD_VERSION = 14;
+
+/** The cluster version from which a restored session keeps its timeout, and leaves suspects. */
+export const RESTORED_TIMEOUT_VERSION = 14;
 
 /** The newest cluster version that this build can read and write. */
 export const MAX_SUPPORTED_VERSION = FIRST_VERSION + VERSION_FEATURES.length - 1;

@@ -62,6 +62,8 @@ export interface InstanceFacts {
   readonly hasValidAddress: boolean;
   readonly isCopy: boolean;
   readonly marker: SuspectMarker | undefined;
+  /** True if it is from a backup and has timed out without registering again. */
+  readonly isUnreclaimed: boolean;
   readonly override: Pick<Override, 'host'> | undefined;
   readonly health: Omit<InstanceHealth, 'revision'> | undefined;
 }
@@ -96,7 +98,8 @@ function listReasons(facts: InstanceFacts): StatusReason[] {
   if (!facts.hasPort) reasons.push('no_port');
   if (marker === 'session') reasons.push(facts.isCopy ? 'remote_suspect' : 'session_timeout');
   if (marker === 'probe') reasons.push('check_timeout');
-  if (marker === 'restored') reasons.push('restored');
+  if (marker === 'restored' || (marker === 'session' && facts.isUnreclaimed))
+    reasons.push('restored');
   if (health === undefined) return reasons;
   if (override && health.annotations?.drainedHost) reasons.push('host_drained');
   if (health.maintenance.length > 0) reasons.push('maintenance');
@@ -138,6 +141,11 @@ export function hasReason({ reasons }: Reasons, reason: StatusReason): boolean {
 /** Returns whether any reason is a timeout, whatever the condition. */
 export function hasTimeout({ reasons }: Reasons): boolean {
   return reasons?.some((reason) => CONDITION_BY_REASON[reason] === 'timed_out') === true;
+}
+
+/** Returns whether the instance is from a backup, and its server still has time to confirm it. */
+export function awaitsReclaim(status: Reasons): boolean {
+  return hasReason(status, 'restored') && !hasTimeout(status);
 }
 
 const FAILURE_REASONS: readonly StatusReason[] = [

@@ -311,8 +311,8 @@ export const LOG_FRAME_BYTES_MAX = 4 * 1024 * 1024;
  */
 export const BACKUP_BLOCK_BYTES_MAX = 8 * 1024 * 1024;
 /**
- * How long servers have after a restore to reconnect and reclaim their registrations. It allows
- * several attempts by the slowest clients.
+ * The longest timeout of a restored session, which also applies until the first server has reached
+ * the restored cluster. Callers prefer their earlier lists for as long.
  */
 export const RESTORED_SESSION_MS = 60_000;
 

@@ -41,8 +41,8 @@ export interface Elapsed {
  * Returns whether a state may replace what a client has from an earlier stream.
  *
  * A client's endpoints are newer than those of a backup. As an SDK caller does, it keeps them until
- * enough instances have registered again, or until a minute after the restore. Once a client has
- * waited for a minute, a cluster with a leader is authoritative whatever its epoch.
+ * no endpoint is from the backup, or until a minute after the restore. Once a client has waited for
+ * a minute, a cluster with a leader is authoritative whatever its epoch.
  */
 export function mayReplace(
   state: Version & Pick<ServiceState, 'instances'>,

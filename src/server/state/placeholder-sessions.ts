@@ -6,6 +6,7 @@
  */
 
 import { isRestored, markAsSuspect } from '../../common/codec/instance.js';
+import { RESTORED_TIMEOUT_VERSION } from '../../common/model/cluster-version.js';
 import type { EntryContext, Envelope } from '../../common/model/command.js';
 import type { Cause } from '../../common/model/event.js';
 import { asMemberId, NO_SESSION, type SessionId } from '../../common/model/id-types.js';
@@ -47,6 +48,8 @@ interface PlaceholderSpec {
   readonly placeholderKind: PlaceholderKind;
   /** When the owner was last known to be authenticated. Default: the current revision. */
   readonly lastRevision?: SessionRecord['lastRevision'];
+  /** Default: the longest timeout of its kind. */
+  readonly timeoutMs?: number;
 }
 
 export interface PlaceholderOptions extends PlaceholderSpec {
@@ -77,7 +80,6 @@ export function endAllSessions(state: TreeState, context: EntryContext): ApplyCo
     if (node?.owner === NO_SESSION && !isRestored(node.data))
       applyContext.setData(node, row.data, 'restore');
   }
-  state.suspects.removeWhere(() => true);
   const getRetainedData = (node: NodeRecord) =>
     isInstance(node) ? markAsSuspect(node.data) : undefined;
   // Give each placeholder session the id of the session that it replaces. A new session's id is
@@ -89,13 +91,23 @@ export function endAllSessions(state: TreeState, context: EntryContext): ApplyCo
       {
         id: session.id,
         lastRevision: session.lastRevision,
+        timeoutMs: getRestoredTimeoutMs(session, state),
         placeholderKind: 'restore',
         cause: 'restore',
         getRetainedData,
       },
       applyContext,
     );
+  state.suspects.removeWhere(() => true);
   return applyContext;
+}
+
+function getRestoredTimeoutMs(session: SessionRecord, { version, suspects }: TreeState): number {
+  if (version.current < RESTORED_TIMEOUT_VERSION) return RESTORED_SESSION_MS;
+  // The timeout of a suspect's placeholder is not that of its client.
+  const [node] = session.placeholderKind === 'loss' ? session.ephemerals : [];
+  const { timeoutMs } = (node && suspects.get(node.path)) ?? session;
+  return Math.min(timeoutMs, RESTORED_SESSION_MS);
 }
 
 /**
@@ -131,7 +143,7 @@ type OriginalOwner = Pick<SessionRecord, 'member' | 'namespace' | 'quotaKey' | '
  */
 export function createPlaceholderSession(
   { member, namespace, quotaKey, identities }: OriginalOwner,
-  { id, placeholderKind, lastRevision }: PlaceholderSpec,
+  { id, placeholderKind, lastRevision, timeoutMs }: PlaceholderSpec,
   applyContext: ApplyContext,
 ): void {
   const placeholder = new SessionRecord({
@@ -144,7 +156,7 @@ export function createPlaceholderSession(
     openedTime: applyContext.time,
     secretHash: placeholderSecretHash(id, placeholderKind),
     label: PLACEHOLDER_LABELS[placeholderKind],
-    timeoutMs: PLACEHOLDER_TIMEOUTS_MS[placeholderKind],
+    timeoutMs: timeoutMs ?? PLACEHOLDER_TIMEOUTS_MS[placeholderKind],
     graceMs: 0,
     detached: true,
     lastSeq: 0,

@@ -40,10 +40,9 @@ import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const ROUTE_REASONS = Object.keys({
   standby_region: true,
-  restored_not_needed: true,
   idle_version: true,
   zero_weight: true,
-} satisfies Record<RouteReason, true>);
+} satisfies Record<Exclude<RouteReason, 'restored_not_needed'>, true>);
 const SAMPLES = 3;
 /** No share is below 10 %, so the chance that this many picks miss an instance is under 1e-20. */
 const SAMPLES_MAX = 500;

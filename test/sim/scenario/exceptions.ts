@@ -48,14 +48,9 @@ export function isBelowMinimumHealthy({ servers, settings }: Service, healthy: n
   return healthy * 100 < settings.minimumHealthy * known.length;
 }
 
-/**
- * Exception: too few instances have registered again after a restore to do without those of the
- * backup.
- */
-export function isServedAsRestored({ isRestored, service }: Server, eligible: number): boolean {
-  const isUnconfirmed = (other: Server) =>
-    other.isRestored || (other.kind === 'consul-long-ttl' && isFaultHidden(other));
-  return isRestored && service.servers.filter(isUnconfirmed).length > eligible;
+/** Exception: a restore has brought the server back, and its TTL has not elapsed since. */
+export function isServedAsRestored({ isRestored }: Server): boolean {
+  return isRestored;
 }
 
 /** Exception: the server has timed out, and is not among the suspects that are the last resort. */

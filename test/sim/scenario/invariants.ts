@@ -222,7 +222,7 @@ function findFailedTarget({
   const isExcused = (server: Server) =>
     isFaultHidden(server) ||
     outranksIdleVersion(truth, server, healthy) ||
-    isServedAsRestored(server, eligible.length) ||
+    isServedAsRestored(server) ||
     awaitsSuccessor(truth, server) ||
     hasNamesake(truth, server);
   const target = targets.find((server) => hasFailed(server) && !isExcused(server));

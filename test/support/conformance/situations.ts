@@ -185,7 +185,7 @@ export const SITUATIONS: readonly Situation[] = [
   // suspects.
   { name: 'after a restore', cluster: 'restored', instances: ABC, shares: THIRDS, suspects: ABC, withoutSuspects: ABC },
   { name: 'after a restore, one of three back', cluster: 'restored', instances: ABC, updates: { a: {} }, shares: THIRDS, suspects: ['b', 'c'], withoutSuspects: ABC },
-  { name: 'after a restore, two of three back', cluster: 'restored', instances: ABC, updates: { a: {}, b: {} }, shares: HALVES },
+  { name: 'after a restore, two of three back', cluster: 'restored', instances: ABC, updates: { a: {}, b: {} }, shares: THIRDS, suspects: ['c'], withoutSuspects: ABC },
 
   { name: 'no failover is set, none local', cluster: 'linked', instances: AB, remote: PQ, drained: AB, shares: {} },
   { name: 'both regions healthy', cluster: 'linked', instances: AB, remote: PQ, regions: EAST_FIRST, shares: HALVES },

@@ -60,8 +60,7 @@ describe.each<BalancingOptions>([{}, { subset: 3 }])(
       ['all if all have weight 0', [{ weight: 0 }, { weight: 0 }], 'ab'],
       ['a listed suspect beside healthy instances', [SUSPECT, {}, {}], 'abc'],
       ['no drained suspect', [{ ...SUSPECT, state: 'DRAINING' }, SUSPECT], 'b'],
-      ['restored instances until half have registered', [RESTORED, RESTORED, {}], 'abc'],
-      ['no restored instance after half have registered', [RESTORED, {}], 'b'],
+      ['a restored instance beside healthy ones', [RESTORED, {}, {}], 'abc'],
     ])('the load balancer picks %s', (_, fields, ids) => {
       expect(setUp(fields, options).getPickedIds()).toBe(ids);
     });

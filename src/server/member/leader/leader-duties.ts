@@ -99,6 +99,10 @@ export class LeaderDuties {
    * instances listed) that no longer own any node.
    */
   #placeholdersCheckedAtMs = 0;
+  /** The placeholder sessions of a restore that existed when this term began. */
+  #restoredSessions: ReadonlySet<SessionId> = new Set();
+  /** True from a restore until a registration shows that servers can reach this cluster. */
+  #awaitsServers = false;
   /** Number of node and override expiries proposed so far. */
   reaps = 0;
   /** Number of expiries of client sessions proposed so far. */
@@ -153,6 +157,7 @@ export class LeaderDuties {
     this.#advancedAtMs = this.#deps.clock.nowMs();
     this.#tickedAtMs = this.#advancedAtMs;
     this.#placeholdersCheckedAtMs = this.#advancedAtMs;
+    this.#findRestoredSessions();
     this.#sessionTimers.startAll(this.#timedSessions());
     this.#checkTimers.startAll(this.#deps.state.tree.extensions.timedChecks());
     for (const [to, reply] of this.#acceptor.open()) this.#deps.outgoing.send(to, reply);
@@ -321,6 +326,7 @@ export class LeaderDuties {
     this.#suspects.applied(events);
     for (const event of events) {
       if (!isInstancePath(event.path)) continue;
+      if (this.#awaitsServers && this.#hasServer(event.stat.owner)) this.#startRestoredTimers();
       this.#checkTimers.update(event.path);
       const dueChecks = this.#checkTimers.endExtraTime(event);
       if (dueChecks.length > 0) this.#whenConfirmed(() => this.#expireChecks(dueChecks));
@@ -360,20 +366,49 @@ export class LeaderDuties {
     this.#suspects = new SuspectMonitor({ state, ...timers, stampMs, propose });
   }
 
+  #findRestoredSessions(): void {
+    const { tree } = this.#deps.state;
+    const restored = [...tree.placeholderSessions()].filter(
+      ({ placeholderKind }) => placeholderKind === 'restore',
+    );
+    this.#restoredSessions = new Set(restored.map(({ session }) => session));
+    this.#awaitsServers =
+      restored.length > 0 && ![...tree.sessions()].some(({ id }) => this.#hasServer(id));
+  }
+
+  /** Returns whether the session has a client and an instance. */
+  #hasServer(session: SessionId): boolean {
+    const { tree } = this.#deps.state;
+    if (tree.session(session)?.isPlaceholder !== false) return false;
+    for (const _ of tree.members.pathsOwnedBy(session)) return true;
+    return false;
+  }
+
+  #startRestoredTimers(): void {
+    this.#awaitsServers = false;
+    for (const id of this.#restoredSessions) {
+      const session = this.#deps.state.tree.session(id);
+      if (session !== undefined && session.timeoutMs < RESTORED_SESSION_MS)
+        this.#sessionTimers.start(session);
+    }
+  }
+
   *#timedSessions(): Iterable<TimedSession> {
     for (const sessionInfo of this.#deps.state.tree.sessions())
       yield this.#toTimedSession(sessionInfo);
   }
 
   /**
-   * Returns the timer settings for a session. A placeholder session (a clientless session that
-   * keeps instances listed) keeps its remaining timeout across leader changes, but gets at least a
-   * minute so that the instances can re-register.
+   * Returns the timer settings for a session. A restored one has its own timeout once servers can
+   * reach the cluster. Any other placeholder session keeps its remaining timeout across leader
+   * changes, but gets at least a minute so that the instances can re-register.
    */
   #toTimedSession(sessionInfo: SessionInfo): TimedSession {
     const { id, member, lockCount, isPlaceholder } = sessionInfo;
     if (lockCount !== undefined || this.#deps.state.tree.isTtlSession(id)) return sessionInfo;
     if (!isPlaceholder) return { ...sessionInfo, attachedTo: member };
+    if (this.#restoredSessions.has(id))
+      return this.#awaitsServers ? { ...sessionInfo, timeoutMs: RESTORED_SESSION_MS } : sessionInfo;
     const remainingMs = sessionInfo.openedTime + sessionInfo.timeoutMs - this.#deps.log.stampMs();
     return { ...sessionInfo, timeoutMs: Math.max(remainingMs, RESTORED_SESSION_MS) };
   }
@@ -387,7 +422,8 @@ export class LeaderDuties {
       const session = this.#deps.state.tree.session(id);
       if (session === undefined) return true;
       nodeCount += session.lockCount ?? session.ephemeralCount;
-      const isTimeout = !session.isPlaceholder && this.#sessionTimers.isSilent(id);
+      const expectsClient = !session.isPlaceholder || this.#restoredSessions.has(id);
+      const isTimeout = expectsClient && this.#sessionTimers.isSilent(id);
       if (!isTimeout) return true;
       const paths = this.#suspects.selectServed(session);
       if (paths !== undefined) served.set(id, paths);

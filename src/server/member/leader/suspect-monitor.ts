@@ -603,8 +603,10 @@ function needsOnlyOneHealthy({ versions, minimumHealthy }: FallbackPolicy): bool
   return versions === undefined && minimumHealthy === 0;
 }
 
+/** A restored instance without a session is DOWN once its check times out, and never a suspect. */
 function canTimeOut(instance: ServiceMember): boolean {
-  return !hasTimeout(instance) && !hasReason(instance, 'restored');
+  if (hasTimeout(instance)) return false;
+  return instance.owner !== NO_SESSION || !hasReason(instance, 'restored');
 }
 
 function toPathSet(suspects: readonly SuspectWithPath[]): ReadonlySet<string> {

@@ -24,7 +24,7 @@ import { isLoss } from '../../../common/model/cluster-events.js';
 import type { Cause } from '../../../common/model/event.js';
 import type { Revision, SessionId } from '../../../common/model/id-types.js';
 import type { Instance } from '../../../common/model/instance.js';
-import { hasReason, type StatusReason } from '../../../common/model/instance-status.js';
+import { awaitsReclaim, type StatusReason } from '../../../common/model/instance-status.js';
 import type { TreeNode } from '../../../common/model/node.js';
 import { lastPathSegment } from '../../../common/model/path.js';
 import type { Release } from '../../../common/model/release.js';
@@ -287,7 +287,7 @@ function takeCensus(instances: readonly ObservedInstance[], release: Release): C
   const getSide = (instance: VersionedInstance) => split && getNamedSide(instance, split);
   const { isIdle } = route(instances, policy);
   const healthy = instances.filter(({ condition }) => condition === 'healthy');
-  const running = [...healthy, ...instances.filter((it) => hasReason(it, 'restored'))];
+  const running = [...healthy, ...instances.filter(awaitsReclaim)];
   // A canary is additional capacity, and the old version at 100 % had all traffic before.
   const regular = running.filter((it) => !isIdle(it) && getPool(it, policy) !== 'canary');
   const replaced = split?.weight === 100 ? running.filter((it) => getSide(it) === 'old') : [];
@@ -315,7 +315,7 @@ function classify({ reasons = [], annotations }: Instance): ObservedInstance['co
     return 'excused';
   // An instance that awaits its first result after a drain has not failed.
   if (annotations?.recheckRevision && reasons.every((it) => it === 'no_result')) return 'excused';
-  return hasAny('reported_starting', 'restored') ? 'starting' : 'failing';
+  return hasAny('reported_starting') || awaitsReclaim({ reasons }) ? 'starting' : 'failing';
 }
 
 function isFailureOrRecovery(previous: ObservedInstance, next: ObservedInstance): boolean {

@@ -6,6 +6,7 @@
 
 import { quotaKey } from '../../../common/admission/fair-share.js';
 import { TOKEN_EXPIRED } from '../../../common/model/audit-records.js';
+import { RESTORED_TIMEOUT_VERSION } from '../../../common/model/cluster-version.js';
 import type {
   AttachSession,
   DetachSession,
@@ -117,10 +118,16 @@ export function applyExpire(body: ExpireSession, context: ApplyContext): DoneOut
   if (session === undefined || body.term !== context.term) return DONE;
   if (session.epoch !== body.epoch || session.lastRevision > body.lastRevision) return DONE;
   if (body.cause === 'grace' && !session.detached) return DONE;
-  if (body.suspects === 'none' || session.placeholderKind !== undefined || session.isLockSession)
+  if (body.suspects === 'none' || !canLeaveSuspects(session, context))
     endSession(session, body.cause, context);
   else timeOutSession(session, body, context);
   return DONE;
+}
+
+function canLeaveSuspects(session: SessionRecord, { state }: ApplyContext): boolean {
+  if (session.placeholderKind === 'restore')
+    return state.version.current >= RESTORED_TIMEOUT_VERSION;
+  return session.placeholderKind === undefined && !session.isLockSession;
 }
 
 /**

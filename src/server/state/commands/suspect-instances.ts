@@ -12,6 +12,7 @@ import {
   isInstancePath,
   isServicePath,
   markAsSuspect,
+  markAsUnreclaimed,
   servicePath,
 } from '../../../common/codec/instance.js';
 import { decodeServiceNode } from '../../../common/codec/service-node.js';
@@ -50,14 +51,17 @@ export function timeOutSession(
   body: ExpireSession,
   context: ApplyContext,
 ): void {
+  const isRestored = session.placeholderKind === 'restore';
   const listedData = new Map<NodeRecord, Uint8Array>();
   for (const node of [...session.ephemerals].sort((a, b) => comparePaths(a.path, b.path))) {
     const timeout = { source: 'session', timeoutMs: session.timeoutMs } as const;
-    const data = beginSuspect(node, { ...timeout, data: getOwnData(node, context.state) }, context);
+    const ownData = isRestored ? markAsUnreclaimed(node.data) : getOwnData(node, context.state);
+    const data = beginSuspect(node, { ...timeout, data: ownData }, context);
     if (data !== undefined && body.suspects === 'listed') listedData.set(node, data);
   }
   const id = asSessionId(context.revision);
-  const placeholderOptions = { id, placeholderKind: 'loss', cause: body.cause } as const;
+  const cause = isRestored ? 'restore' : body.cause;
+  const placeholderOptions = { id, placeholderKind: 'loss', cause } as const;
   const hasPlaceholder = endSessionKeepingInstances(
     session,
     { ...placeholderOptions, getRetainedData: (node) => listedData.get(node) },

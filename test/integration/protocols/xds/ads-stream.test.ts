@@ -219,6 +219,8 @@ test.for<[string, string[]]>([
     await expectNoUpdate(client);
     expect((await open().request('assignment', ['web']).nextAssignment()).ids).toEqual(ids);
     backend.set('web', toRestoredState(['a', 'gone'], ['gone']));
+    await expectNoUpdate(open().request('assignment', ['web'], { versionInfo: 'c.1:5' }));
+    backend.set('web', toRestoredState(['a'], []));
     expect((await client.nextAssignment()).ids).toEqual(['a']);
   },
 );

@@ -167,7 +167,7 @@ describe.each([
     expect(await stream.next()).toEqual(['CHANGE a 0', 'JOIN b 100']);
   });
 
-  test("an instance restored from a backup gets weight 0 once at least half of the service's instances are live registrations", async () => {
+  test('an instance restored from a backup keeps its weight beside a live registration', async () => {
     const service = `${protocol}-restored`;
     await setSplitWeight(service, undefined);
     const { path, data } = instanceNode({ service, id: 'a' });
@@ -175,7 +175,7 @@ describe.each([
     const stream = await subscribe({ service });
     expect(await stream.next()).toEqual({ resync: false, weights: { a: 100 } });
     await register(service, 'b');
-    expect(await stream.next()).toEqual(['CHANGE a 0', 'JOIN b 100']);
+    expect(await stream.next()).toEqual(['JOIN b 100']);
   });
 
   test.each([

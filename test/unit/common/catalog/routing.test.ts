@@ -115,7 +115,7 @@ describe('routing without a traffic split', () => {
     expect(weights(effectiveEndpoints(allInstances, undefined))).toEqual([1, 1]);
   });
 
-  test("instances restored from a backup get traffic only until half of the service's instances have registered again", () => {
+  test('instances restored from a backup get traffic however many others have registered', () => {
     const weightsWith = (current: number) =>
       weights(
         effectiveInstances(
@@ -124,7 +124,7 @@ describe('routing without a traffic split', () => {
         ),
       );
     expect(weightsWith(1)).toEqual([100, 100, 100]);
-    expect(weightsWith(2)).toEqual([0, 0, 100, 100]);
+    expect(weightsWith(2)).toEqual([100, 100, 100, 100]);
   });
 });
 
