@@ -5,7 +5,7 @@
  */
 
 import type * as api from '../client/index.js';
-import { findPinnedPrimary, isSuperseded } from '../common/catalog/roles.js';
+import { findPinnedPrimary, isPinnedPrimary, isSuperseded } from '../common/catalog/roles.js';
 import { annotateSurvivors, mergeEvents } from '../common/format/cluster-events.js';
 import {
   type ClusterStatus,
@@ -359,10 +359,10 @@ async function readClaims(client: api.Client, services: readonly api.ServiceSumm
     for await (const instances of readLists(client, affected)) {
       const pinned = findPinnedPrimary(instances);
       if (pinned !== undefined) claims.pinned.push(toName(pinned));
-      if (reason !== 'no_primary') continue;
-      for (const it of instances)
-        if (isHealthy(it) && isSuperseded(it) && hasPrimaryTag(it.tags))
-          claims.superseded.push(toName(it));
+      // A healthy claimant can end an outage. After a gain of the tag, any may need a reset.
+      const candidates = reason === 'no_primary' ? instances.filter(isHealthy) : [];
+      for (const it of instances.some(isPinnedPrimary) ? instances : candidates)
+        if (isSuperseded(it) && hasPrimaryTag(it.tags)) claims.superseded.push(toName(it));
     }
   }
   return claims;

@@ -1,6 +1,6 @@
 /** Explains the cluster's decisions about claims to the primary role, for `rollcall why`. */
 import type { Client, Instance } from '../client/index.js';
-import { findPinnedPrimary } from '../common/catalog/roles.js';
+import { findPinnedPrimary, isSuperseded } from '../common/catalog/roles.js';
 import {
   describeClaimHint,
   describePinnedPrimary,
@@ -8,6 +8,7 @@ import {
 } from '../common/format/primary-status.js';
 import { asSentence } from '../common/format/sentence-case.js';
 import { count } from '../common/format/units.js';
+import { hasPrimaryTag } from '../common/model/primary.js';
 import { describeInstanceName } from './option-parsers.js';
 
 /** Maximum number of claims to list individually. */
@@ -19,13 +20,22 @@ export function explainPrimary(instance: Instance, instances: readonly Instance[
   if (status === undefined) return [];
   const sentence = `It ${describePrimaryStatus(status)}.`;
   const pinned = explainPinnedPrimary(instances);
-  if (status === 'current' || pinned.length > 0) return [sentence, ...pinned];
+  if (pinned.length > 0) return [sentence, ...pinned];
+  if (status === 'current') return [sentence, ...explainSuperseded(instances)];
   return [sentence, asSentence(describeClaimHint(instance, status))];
 }
 
 function explainPinnedPrimary(instances: readonly Instance[]): string[] {
   const primary = findPinnedPrimary(instances);
   return primary === undefined ? [] : [`${describePinnedPrimary(primary)}.`];
+}
+
+/** Returns the hint for one superseded claimant. */
+function explainSuperseded(instances: readonly Instance[]): string[] {
+  const claimant = instances.find((it) => isSuperseded(it) && hasPrimaryTag(it.tags));
+  if (claimant === undefined) return [];
+  const hint = describeClaimHint(claimant, 'superseded');
+  return [`${describeInstanceName(claimant)} is superseded: ${hint}.`];
 }
 
 /** Lists the claims of a service, the primary first. */
@@ -42,7 +52,7 @@ export function explainServicePrimary(instances: readonly Instance[]): string[] 
   const others = count(claimants.length - LISTED_MAX, 'other claim');
   if (claimants.length > LISTED_MAX)
     lines.push(`For ${others}, see \`rollcall instances ${claimants[0]!.service}\`.`);
-  return [...lines, ...explainPinnedPrimary(instances)];
+  return [...lines, ...explainPinnedPrimary(instances), ...explainSuperseded(instances)];
 }
 
 /**

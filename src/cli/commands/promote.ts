@@ -31,7 +31,7 @@ export function addPromote(program: Command): void {
     )
     .option(
       '--reset',
-      "remove the service's record and the precedence of a gained tag, so that health decides",
+      "remove the service's record, its former primaries and the precedence of a gained tag, so that health decides",
     )
     .option('--reason <text>', REASON_HELP)
     .dryRun()

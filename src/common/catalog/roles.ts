@@ -20,7 +20,7 @@ export function isCurrentPrimary({ annotations }: RoleFields): boolean {
   return annotations?.primary === 'current';
 }
 
-/** Returns whether an operator's record excludes the claimant, even where `primary` is a tag. */
+/** Returns whether a record or a failover excludes the claimant, even where `primary` is a tag. */
 export function isSuperseded({ annotations }: RoleFields): boolean {
   return annotations?.primary === 'superseded';
 }

@@ -49,7 +49,7 @@ export interface HealthInput {
   readonly hasSuspectPrimary?: boolean;
   /**
    * The number of instances that have the primary tag without being the primary: the healthy ones,
-   * and every standby beside a primary that has gained the tag.
+   * every standby beside a primary that has gained the tag, and every former primary.
    */
   readonly conflictingClaims: number;
   /** True if the leader has recorded that most active instances are gone beside idle ones. */

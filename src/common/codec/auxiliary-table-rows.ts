@@ -139,6 +139,16 @@ export interface PrimaryRow {
   readonly id: string;
 }
 
+export interface FormerPrimariesRow {
+  readonly table: 'formerPrimaries';
+  /** The path of the service. */
+  readonly path: string;
+  /** The ID that last had the role, while no instance has it. */
+  readonly lastHolder: string | undefined;
+  /** The IDs that had the role when another instance gained the tag, oldest first. */
+  readonly superseded: readonly string[];
+}
+
 /**
  * The log time, in Unix milliseconds, of the first command after the last restore or recovery. It
  * is 0 until that command.
@@ -160,6 +170,7 @@ export type RecordRow =
   | AuditRow
   | RuleRow
   | PrimaryRow
+  | FormerPrimariesRow
   | EpochStartRow
   | SuspectRow
   | ExtensionRow
@@ -279,6 +290,13 @@ const ROW_CODECS: {
   ],
   // A client that creates a node directly is not bound by the limits of a registration.
   primary: [PATH_KEY, structCodec<Pick<PrimaryRow, 'id'>>({ id: text(Number.MAX_SAFE_INTEGER) })],
+  formerPrimaries: [
+    PATH_KEY,
+    structCodec<Pick<FormerPrimariesRow, 'lastHolder' | 'superseded'>>({
+      lastHolder: optional(text(Number.MAX_SAFE_INTEGER)),
+      superseded: listOf(text(Number.MAX_SAFE_INTEGER)),
+    }),
+  ],
   epochStart: [
     { write: () => {}, read: () => ({}) },
     structCodec<Omit<EpochStartRow, 'table'>>({ time: COUNT }),
@@ -349,6 +367,7 @@ function validateRow(row: RecordRow, key: Uint8Array): string | undefined {
       return validateQualifiedName(row.service) ?? validateName(row.id);
     case 'key':
     case 'primary':
+    case 'formerPrimaries':
     case 'quota':
       return validateQualifiedPath(row.path);
     case 'regionLink':

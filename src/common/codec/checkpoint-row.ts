@@ -6,7 +6,7 @@
  */
 
 import type { ChangeAuthor } from '../model/audit-records.js';
-import { RECHECK_VERSION } from '../model/cluster-version.js';
+import { FORMER_PRIMARIES_VERSION, RECHECK_VERSION } from '../model/cluster-version.js';
 import type { Outcome } from '../model/command-outcome.js';
 import { canRecheck } from '../model/health-check.js';
 import {
@@ -147,6 +147,7 @@ const RECORD_TABLES = {
   regionLink: 22,
   import: 23,
   storageQuota: 24,
+  formerPrimaries: 25,
 } as const;
 const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 
@@ -289,6 +290,7 @@ function expectFormat(value: ByteReader): void {
 }
 
 function getRowFormat(row: StateRow): number {
+  if (row.table === 'formerPrimaries') return FORMER_PRIMARIES_VERSION;
   const extension = 'extension' in row ? row.extension : undefined;
   return extension?.health.checks.some(canRecheck) ? RECHECK_VERSION : ROW_FORMAT;
 }

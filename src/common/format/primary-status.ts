@@ -5,7 +5,8 @@ import type { PrimaryStatus } from '../model/primary.js';
 const DESCRIPTIONS: Readonly<Record<PrimaryStatus, string>> = {
   current: 'is the primary',
   standby: 'has the primary tag, but another instance with the tag takes precedence',
-  superseded: 'has the primary tag, but the primary record does not name it',
+  superseded:
+    'has the primary tag, but is a former primary, or the primary record does not name it',
 };
 
 /** Returns the predicate of a sentence about an instance, such as "is the primary". */

@@ -26,6 +26,7 @@ const VERSION_FEATURES: readonly string[] = [
     'a Consul registration outlasts the expiry of its token; ' +
     'a drain that leaves only a canary needs --force; ' +
     'a restored instance has its own timeout; ' +
+    'a former primary stays superseded without a record; ' +
     'an undrained instance waits for a new result of its checks',
 ];
 
@@ -40,6 +41,9 @@ export const CANARY_GUARD_VERSION = 14;
 
 /** The cluster version from which a restored session keeps its timeout, and leaves suspects. */
 export const RESTORED_TIMEOUT_VERSION = 14;
+
+/** The cluster version from which a gain of the primary tag supersedes the former primary. */
+export const FORMER_PRIMARIES_VERSION = 14;
 
 /** The newest cluster version that this build can read and write. */
 export const MAX_SUPPORTED_VERSION = FIRST_VERSION + VERSION_FEATURES.length - 1;

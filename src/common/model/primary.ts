@@ -9,6 +9,7 @@ export const PRIMARY_ROLE = 'primary';
  * - `current`: it is the primary.
  * - `standby`: another claimant takes precedence. It gets the role when that ends.
  * - `superseded`: the record of `rollcall promote` names another instance, or none after a restore.
+ *   Without a record, it had the role when another instance gained the tag.
  *   A caller also gives this status to a claim that no leader has confirmed (`catalog/roles.ts`).
  */
 export type PrimaryStatus = 'current' | 'standby' | 'superseded';

@@ -57,6 +57,8 @@ export const AUDIT_ENTRIES_MAX = 10_000;
 // Limits on the primary records of services.
 /** Maximum number of services with a primary record. Few services of a cluster are databases. */
 export const PRIMARY_RECORDS_MAX = 5_000;
+/** Maximum number of former primaries that a service remembers. */
+export const SUPERSEDED_IDS_MAX = 8;
 /** Maximum length of an address in a record: that of a DNS name. */
 export const STORED_ADDRESS_LENGTH_MAX = 253;
 

@@ -36,6 +36,7 @@ import { findClientAccount } from './client-accounts.js';
 import { DepartureTable } from './departed-instances.js';
 import { DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { EventHistory, type EventHistoryOptions } from './event-history.js';
+import { FormerPrimaryTable } from './former-primaries.js';
 import { HiddenNodes } from './hidden-nodes.js';
 import { HostIndex } from './hosts/host-index.js';
 import { HostTable } from './hosts/host-table.js';
@@ -126,6 +127,7 @@ export class TreeState {
   readonly hostIndex = new HostIndex(this.nodes);
   readonly services: ServiceIndex = new ServiceIndex(this);
   readonly primaries = new PrimaryTable(this.tracker);
+  readonly formerPrimaries = new FormerPrimaryTable(this.tracker);
   readonly epochStart = new SingleRowTable<EpochStartRow>(this.tracker, 'Repoch');
   readonly lockSessions = new LockSessionTable(this.tracker);
   readonly keys = new KeyTable(this.tracker, this.lockSessions);
@@ -143,6 +145,7 @@ export class TreeState {
     past: this.valueHistory,
     rule: this.rbac,
     primary: this.primaries,
+    formerPrimaries: this.formerPrimaries,
     epochStart: this.epochStart,
     suspect: this.suspects,
     extension: this.extensions,

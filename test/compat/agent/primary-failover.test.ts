@@ -146,7 +146,7 @@ test('a Redis primary whose host returns with its unchanged file after a failove
 
   const start = writer.messages.length;
   site.boot('old', []);
-  await site.untilInstances('new UP current', 'old UP standby');
+  await site.untilInstances('new UP current', 'old UP superseded');
   await untilResults(writer, 'key', 100);
   const acknowledged = writer.messages.slice(start).flatMap(({ key }) => key ?? []);
   const stored = new Set<unknown>(site.redis('new', 'keys', '*').split('\n'));
@@ -155,13 +155,12 @@ test('a Redis primary whose host returns with its unchanged file after a failove
   expect(await site.cli('app', 'status')).toContain('not the primary has the primary tag');
 
   site.redis('new', 'shutdown', 'nosave');
-  await site.untilInstances('new DOWN current', 'old UP standby');
+  await site.untilInstances('new DOWN current', 'old UP superseded');
   await untilResults(writer, 'error', 20);
   expect(await site.cli('app', 'status')).toContain('no primary is UP');
   expect(site.redis('old', 'dbsize')).toBe('0');
 
-  // With a record, the old primary gets no writes even while its successor's host restarts.
-  await site.cli('app', 'promote', 'db/new');
+  // The old primary gets no writes even while its successor's host restarts.
   await site.powerOff('new');
   await site.untilInstances('old UP superseded');
   await untilResults(writer, 'error', 5);

@@ -280,7 +280,7 @@ test('a primary keeps the role that it has gained if the files change its addres
   const { tag, apply, listRoles } = await setUpSite();
   await tag('b', PRIMARY);
   await apply(toYaml(instance('db/b', { address: '10.0.0.2', tags: { ...REPLICA, a: 'b' } })));
-  expect(await listRoles()).toBe('a standby, b current');
+  expect(await listRoles()).toBe('a superseded, b current');
 });
 
 test('the files own other roles, the order of fallback regions, and superseded instances', async () => {
@@ -397,5 +397,5 @@ test('an update fails if the instance gains the tag just before the write', asyn
     () => site.apply(toYaml(instance('db/b', { weight: 5, tags: REPLICA }))),
   );
   await expect(applying).rejects.toMatchObject({ code: 'BAD_VERSION' });
-  expect(await site.listRoles()).toBe('a standby, b current');
+  expect(await site.listRoles()).toBe('a superseded, b current');
 });

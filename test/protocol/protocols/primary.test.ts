@@ -151,7 +151,7 @@ test('the CLI shows a second claim and a missing primary, and `promote` resolves
     mentioning(
       'db/b promoted',
       'db/b is the primary',
-      'db/a has the primary tag, but the primary record',
+      'db/a has the primary tag, but is a former primary, or the primary record',
     ),
   );
   expect(await findPrimaries('db')).toEqual([address]);
@@ -167,12 +167,26 @@ test('the CLI shows a second claim and a missing primary, and `promote` resolves
   expect(await rollcall('promote db/a')).toEqual(mentioning('no primary while db/a is DOWN'));
 });
 
+test('a former primary gets no calls while its successor restarts, and `status` names the remedy', async () => {
+  const a = await register('pair', 'a', 'primary');
+  const b = await register('pair', 'b', 'replica');
+  await a.close();
+  await b.set({ tags: { role: 'primary' } });
+  await register('pair', 'a', 'primary');
+  await b.close();
+  expect([await findPrimaries('pair'), await getHealth('pair')]).toEqual([[], 'no_primary']);
+  expect(await rollcall('status')).toMatch(/pair\/a .* former primary.*`rollcall promote pair\/a`/);
+  await register('pair', 'b', 'primary');
+  expect(await findPrimaries('pair')).toEqual([address]);
+  await rollcall('promote pair --reset');
+});
+
 test('adding the tag to running servers is reported until a reset lets their health decide', async () => {
   const a = await register('adopted', 'a', 'replica');
   const b = await register('adopted', 'b', 'replica');
   await a.setState('DOWN');
   for (const server of [a, b]) await server.set({ tags: { role: 'primary' } });
-  const hint = /adopted\/b gained the primary tag last.*`rollcall promote adopted --reset`/;
+  const hint = /if a check decides the primary, run `rollcall promote adopted --reset`/i;
   const expectHint = async () => {
     for (const command of ['status', 'why adopted', 'why adopted/a', 'why adopted/b'])
       expect(await rollcall(command), command).toMatch(hint);

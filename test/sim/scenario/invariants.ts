@@ -175,7 +175,9 @@ function toCall(truth: Truth, observation: Observation): Call {
   const service = truth.getService(caller.service);
   const primary = truth.getPrimary(service).server;
   const mayBePrimary = (server: Server) =>
-    primary === undefined ? !mayBeDesignated(truth, service) : server === primary;
+    primary === undefined
+      ? !mayBeDesignated(truth, service) && !truth.getPrimary(service).mayBeSuperseded(server)
+      : server === primary;
   const matches = (server: Server) =>
     matchesTags(server, caller) && (caller.role !== 'primary' || mayBePrimary(server));
   const candidates = service.servers.filter(
@@ -394,7 +396,9 @@ function findWithheldInstance(call: Call): string | undefined {
 function findWithheldRole(call: Call): string | undefined {
   const { truth, service, caller, endpoints } = call;
   if (caller.role !== 'primary' || endpoints.length > 0) return undefined;
-  const [entry] = mayBeDesignated(truth, service) ? [] : listOwedEntries(call);
+  const entries = mayBeDesignated(truth, service) ? [] : listOwedEntries(call);
+  const primary = truth.getPrimary(service);
+  const entry = entries.find((servers) => !servers.some((it) => primary.mayBeSuperseded(it)));
   return entry && `finds no primary, although a lease registry lists ${describeServer(entry[0]!)}`;
 }
 
@@ -410,6 +414,8 @@ const OUTAGE_EXCEPTIONS: Readonly<Record<string, (call: Call, server: Server) =>
   // Without a record, a claimant that has gained the tag keeps the role while it is DOWN.
   gainedTag: ({ truth, service, caller }) =>
     caller.role === 'primary' && mayBeDesignated(truth, service),
+  superseded: ({ truth, service, caller }, server) =>
+    caller.role === 'primary' && truth.getPrimary(service).mayBeSuperseded(server),
   // A role has one holder, even if its calls fail and no check reveals that.
   roleHolder: ({ truth, caller, targets }) =>
     caller.role === 'primary' && targets.some((it) => mayLookHealthy(truth, it)),

@@ -310,6 +310,8 @@ function checkPrimaries(state: TreeState): void {
   const { nodes, extensions, primaries } = state;
   for (const path of primaries.listServices())
     assert(nodes.get(extractNamespaceRoot(path)) !== undefined, 'record of a removed namespace');
+  for (const { row } of state.formerPrimaries.records())
+    assert(nodes.get(row.path) !== undefined, 'former primaries of a removed service');
   const instances = [...nodes.values()].filter(isInstance);
   for (const [service, members] of groupBy(instances, (node) => node.parent!.path)) {
     const statuses = decideClaims(service, members, state);

@@ -1,5 +1,6 @@
 /** Drives the instances of the service `db` through the state machine, to test its primary. */
 import { decodeInstance, encodeInstance } from '../../../src/common/codec/instance.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version.js';
 import type { CommandBody } from '../../../src/common/model/command.js';
 import { asTerm, type SessionId } from '../../../src/common/model/id-types.js';
 import type { Instance, InstanceSpec } from '../../../src/common/model/instance.js';
@@ -19,6 +20,11 @@ export function encodeServer(id: string, fields: Fields): Uint8Array {
 }
 
 export class PrimaryDriver extends Driver {
+  /** Raises the cluster version to the newest. A driver starts at the first. */
+  upgrade(): this {
+    return this.#run({ kind: 'raiseVersion', version: MAX_SUPPORTED_VERSION });
+  }
+
   /** Registers an instance in a new session, taking over any registration of its id. */
   start(id: string, fields: Fields): this {
     const body = register('db', id, { data: encodeServer(id, fields), takeover: true });

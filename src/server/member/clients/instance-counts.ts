@@ -177,6 +177,8 @@ class HealthCounters implements StateCounts {
     unrouted: 0,
     conflicting: 0,
     unhealthyStandby: 0,
+    superseded: 0,
+    unhealthySuperseded: 0,
   };
   /** 1 if the primary has gained the tag. No standby can then succeed it, whatever their health. */
   #pinnedCount = 0;
@@ -186,10 +188,15 @@ class HealthCounters implements StateCounts {
     hasRecord: boolean,
   ): Pick<HealthInput, 'lacksPrimary' | 'hasSuspectPrimary' | 'conflictingClaims'> {
     const { served, suspect, unrouted, conflicting, unhealthyStandby } = this.#claims;
+    const { superseded, unhealthySuperseded } = this.#claims;
+    // Without a record, it may be a server whose check decides, and which could not take over.
+    const blocked =
+      (this.#pinnedCount > 0 ? unhealthyStandby : 0) + (hasRecord ? 0 : unhealthySuperseded);
+    const wantsPrimary = hasRecord || unrouted + superseded + unhealthySuperseded > 0;
     return {
-      lacksPrimary: (hasRecord || unrouted > 0) && served + suspect === 0,
+      lacksPrimary: wantsPrimary && served + suspect === 0,
       hasSuspectPrimary: suspect > 0,
-      conflictingClaims: conflicting + (this.#pinnedCount > 0 ? unhealthyStandby : 0),
+      conflictingClaims: conflicting + superseded + blocked,
     };
   }
 
@@ -260,7 +267,14 @@ class HealthCounters implements StateCounts {
 }
 
 /** The claims to the primary role that affect a service's health. */
-type ClaimKind = 'served' | 'suspect' | 'unrouted' | 'conflicting' | 'unhealthyStandby';
+type ClaimKind =
+  | 'served'
+  | 'suspect'
+  | 'unrouted'
+  | 'conflicting'
+  | 'unhealthyStandby'
+  | 'superseded'
+  | 'unhealthySuperseded';
 
 interface InstanceEntry {
   readonly claim: ClaimKind | undefined;
@@ -305,8 +319,9 @@ function toInstanceEntry(
 
 function getClaimKind(instance: Instance): ClaimKind | undefined {
   const status = instance.annotations?.primary;
-  if (status === 'standby' && !isHealthy(instance)) return 'unhealthyStandby';
-  if (status !== 'current') return status && isHealthy(instance) ? 'conflicting' : undefined;
+  if (status === undefined) return undefined;
+  if (status === 'standby') return isHealthy(instance) ? 'conflicting' : 'unhealthyStandby';
+  if (status === 'superseded') return isHealthy(instance) ? 'superseded' : 'unhealthySuperseded';
   if (!isRoutable(instance)) return 'unrouted';
   return instance.suspect ? 'suspect' : 'served';
 }

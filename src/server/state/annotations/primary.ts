@@ -2,15 +2,18 @@
  * Decides which instance of a service has the primary role, and annotates every claimant. If
  * `rollcall promote` has recorded an instance ID, only that instance has it. Otherwise it is the
  * claimant that last gained the tag. If none has, the primary keeps the role until it is unhealthy
- * while another claimant is healthy, and the longest-registered claimant succeeds it.
+ * while another claimant is healthy, and the longest-registered claimant succeeds it. A primary
+ * that a gain has replaced is superseded, and never succeeds another.
  *
  * Invariant: only instances with the tag have the annotation `primary`, and at most one of
- * them is `current`. Only the record outlives a registration.
+ * them is `current`. Only the record and the IDs of former primaries outlive a registration.
  */
 import { isCurrentPrimary } from '../../../common/catalog/roles.js';
 import { decodeInstance, decodeSpec, isInstancePath } from '../../../common/codec/instance.js';
 import { mayHavePrimaryTag } from '../../../common/codec/primary-tag.js';
 import { groupBy } from '../../../common/lib/collections/group-by.js';
+import { FORMER_PRIMARIES_VERSION } from '../../../common/model/cluster-version.js';
+import type { Cause, TreeEvent } from '../../../common/model/event.js';
 import { hasNoResponse } from '../../../common/model/health-check.js';
 import { NO_SESSION } from '../../../common/model/id-types.js';
 import { type InstanceSpec, isHealthy } from '../../../common/model/instance.js';
@@ -26,6 +29,9 @@ import { isInstance, iterateInstances, type NodeRecord } from '../node-table.js'
 import type { TreeState } from '../state-tables.js';
 
 type DecodedSpec = NonNullable<ReturnType<typeof decodeSpec>>;
+type Claim = 'registered' | 'kept' | 'gained';
+
+const DEREGISTRATION_CAUSES: readonly Cause[] = ['client', 'close', 'operator'];
 
 export function updatePrimaries(context: ApplyContext): void {
   const { events, state } = context;
@@ -38,9 +44,78 @@ export function updatePrimaries(context: ApplyContext): void {
   );
   for (const [service, changes] of groupBy(claims, ({ path }) => parentPath(path)!)) {
     const nodes = [...new Set(changes.flatMap(({ path }) => state.nodes.get(path) ?? []))];
-    for (const node of nodes) recordClaim(node, context);
-    electPrimary(service, context, nodes);
+    const changedHolder = findChangedHolder(changes, nodes, context);
+    const gainers = nodes.filter((node) => recordClaim(node, context) === 'gained');
+    const remembers =
+      state.version.current >= FORMER_PRIMARIES_VERSION &&
+      state.primaries.get(service) === undefined;
+    const supersedes = remembers && gainers.length > 0;
+    if (supersedes) supersede(service, changedHolder, gainers, state);
+    // Superseding one ID can displace the oldest, whose instance has not changed.
+    const hasPrimary = electPrimary(service, context, supersedes ? undefined : nodes);
+    if (remembers)
+      recordVacancy(service, hasPrimary ? undefined : { changedHolder, changes }, state);
   }
+  if (state.formerPrimaries.size === 0) return;
+  for (const { type, path } of events) if (type === 'deleted') state.formerPrimaries.removeAt(path);
+}
+
+/** Returns the ID that had the role before this entry, if the entry has changed that instance. */
+function findChangedHolder(
+  changes: readonly TreeEvent[],
+  nodes: readonly NodeRecord[],
+  context: ApplyContext,
+): string | undefined {
+  const isCurrent = (it: Partial<Pick<PreviousVersion, 'extension'>> | undefined) =>
+    it?.extension?.health.annotations?.primary === 'current';
+  const holder =
+    changes.find((event) => event.type === 'deleted' && isCurrent(event)) ??
+    nodes.find((node) => isCurrent(context.getPreviousVersion(node)));
+  return holder && lastPathSegment(holder.path);
+}
+
+/** Supersedes the ID that last had the role. The instances that have gained the tag are cleared. */
+function supersede(
+  service: string,
+  changedHolder: string | undefined,
+  gainers: readonly NodeRecord[],
+  state: TreeState,
+): void {
+  const { lastHolder, superseded } = state.formerPrimaries.get(service);
+  const current = [...iterateInstances(state.nodes.get(service))].find(
+    (node) => getStatus(node, state) === 'current',
+  );
+  const holder = changedHolder ?? (current ? lastPathSegment(current.path) : lastHolder);
+  const gainerIds = new Set(gainers.map(({ path }) => lastPathSegment(path)));
+  const ids = superseded.concat(holder ?? []).filter((id) => !gainerIds.has(id));
+  state.formerPrimaries.set(service, { lastHolder: undefined, superseded: ids });
+}
+
+/**
+ * Remembers who last had the role while it is vacant, because the next gain may come later. A former
+ * primary that deregisters during a vacancy is forgotten: it has no successor left to protect.
+ */
+function recordVacancy(
+  service: string,
+  vacancy: { changedHolder: string | undefined; changes: readonly TreeEvent[] } | undefined,
+  { formerPrimaries }: TreeState,
+): void {
+  const { lastHolder, superseded } = formerPrimaries.get(service);
+  if (vacancy === undefined) {
+    formerPrimaries.set(service, { lastHolder: undefined, superseded });
+    return;
+  }
+  const deregisteredIds = vacancy.changes
+    .filter(({ type, cause }) => type === 'deleted' && DEREGISTRATION_CAUSES.includes(cause))
+    .map(({ path }) => lastPathSegment(path));
+  formerPrimaries.set(service, {
+    lastHolder: vacancy.changedHolder ?? lastHolder,
+    superseded: superseded.filter((id) => !deregisteredIds.includes(id)),
+  });
+}
+
+function getStatus({ path }: NodeRecord, { extensions }: TreeState): PrimaryStatus | undefined {
+  return extensions.get(path)?.health.annotations?.primary;
 }
 
 function hadClaim(path: string, context: ApplyContext): boolean {
@@ -53,9 +128,9 @@ function hadClaim(path: string, context: ApplyContext): boolean {
  * Records since when a written instance has the tag, and whether it has gained it. Only a claim that
  * is kept also keeps its status: a relisted suspect has the annotations from before its timeout.
  */
-function recordClaim(node: NodeRecord, context: ApplyContext): void {
+function recordClaim(node: NodeRecord, context: ApplyContext): Claim | undefined {
   const previous = context.getPreviousVersion(node);
-  if (previous === undefined && node.createRevision !== context.revision) return;
+  if (previous === undefined && node.createRevision !== context.revision) return undefined;
   const claim = classifyClaim(node, previous, context);
   const { primary, primarySince, primaryGained } =
     claim === 'kept'
@@ -71,6 +146,7 @@ function recordClaim(node: NodeRecord, context: ApplyContext): void {
   const [{ primaries }, service] = [context.state, node.parent!.path];
   if (claim === 'gained' && primaries.get(service) !== undefined)
     primaries.set(service, lastPathSegment(node.path));
+  return claim;
 }
 
 /** Returns how a write has given the instance the tag, or undefined if it does not have it. */
@@ -78,7 +154,7 @@ function classifyClaim(
   node: NodeRecord,
   previous: PreviousVersion | undefined,
   { revision, state }: ApplyContext,
-): 'registered' | 'kept' | 'gained' | undefined {
+): Claim | undefined {
   const after = decodeSpec('', '', node.data);
   if (after === undefined || !hasPrimaryTag(after.tags)) return undefined;
   const before = previous && decodeSpec('', '', previous.data);
@@ -120,24 +196,23 @@ function isRetained({ marker }: DecodedSpec): boolean {
 /**
  * Annotates the claimants of a service. `changed` are the instances that this entry has changed, or
  * all of them by default. A sharded service can have thousands of claimants, so the others are
- * decoded only if the primary itself has changed.
+ * decoded only if the primary itself has changed. Returns whether the service has a primary.
  */
 export function electPrimary(
   service: string,
   context: ApplyContext,
   changed?: readonly NodeRecord[],
-): void {
+): boolean {
   const { state } = context;
-  const getStatus = ({ path }: NodeRecord) =>
-    state.extensions.get(path)?.health.annotations?.primary;
   const instances = [...iterateInstances(state.nodes.get(service))];
-  const current = instances.find((node) => getStatus(node) === 'current');
+  const current = instances.find((node) => getStatus(node, state) === 'current');
   const isCurrentUnchanged = changed && current && !changed.includes(current);
   const candidates = isCurrentUnchanged ? [current, ...changed] : instances;
   const statuses = decideClaims(service, candidates, state);
   for (const node of candidates)
-    if (statuses.has(node) || getStatus(node))
+    if (statuses.has(node) || getStatus(node, state))
       context.annotate(node, 'primary', statuses.get(node));
+  return [...statuses.values()].includes('current');
 }
 
 /** Returns the status of each of the nodes that has the tag. */
@@ -148,10 +223,13 @@ export function decideClaims(
 ): Map<NodeRecord, PrimaryStatus> {
   const claimants = nodes.flatMap((node) => readClaimant(node, state) ?? []);
   const recordedId = state.primaries.get(service);
-  const primaryId = recordedId ?? claimants.sort(compareClaimants)[0]?.id;
-  const otherStatus = recordedId === undefined ? 'standby' : 'superseded';
+  const { superseded } = state.formerPrimaries.get(service);
+  const isEligible = (id: string) => recordedId === undefined && !superseded.includes(id);
+  const primaryId =
+    recordedId ?? claimants.sort(compareClaimants).find(({ id }) => isEligible(id))?.id;
+  const getOtherStatus = (id: string) => (isEligible(id) ? 'standby' : 'superseded');
   const statuses = new Map<NodeRecord, PrimaryStatus>(
-    claimants.map(({ node, id }) => [node, id === primaryId ? 'current' : otherStatus]),
+    claimants.map(({ node, id }) => [node, id === primaryId ? 'current' : getOtherStatus(id)]),
   );
   if (recordedId === undefined) return statuses;
   // Beside another role the valueless tag is no claim, but names under `.consul` select it.

@@ -46,6 +46,7 @@ export function applyRemoveNamespace(body: RemoveNamespace, context: ApplyContex
   context.state.hostIndex.removeWithin(root.path);
   context.state.suspects.removeWhere(({ path }) => extractNamespaceRoot(path) === root.path);
   context.state.primaries.removeWithin(root.path);
+  context.state.formerPrimaries.removeWithin(root.path);
   valueHistory.removeNamespace(root.path);
   context.removeRoot(root);
   context.audit('namespace', `${name} removed`, body);

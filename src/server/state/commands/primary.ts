@@ -14,7 +14,7 @@ import { iterateInstances } from '../node-table.js';
  * accepts writes.
  */
 export function applyPromote(body: Promote, context: ApplyContext): DoneOutcome | RejectedOutcome {
-  const { nodes, primaries } = context.state;
+  const { nodes, primaries, formerPrimaries } = context.state;
   const path = instancePath(body.service, body.id);
   const node = nodes.get(path);
   if (node === undefined) return rejected('NO_NODE', path);
@@ -32,12 +32,16 @@ export function applyPromote(body: Promote, context: ApplyContext): DoneOutcome 
     return rejected('TOO_LARGE', text);
   }
   primaries.set(service.path, body.id);
+  formerPrimaries.removeAt(service.path);
   electPrimary(service.path, context);
   context.audit('promote', `${body.service}/${body.id}`, body);
   return DONE;
 }
 
-/** Removes a service's record and the precedence of gained tags, so that health decides. */
+/**
+ * Removes a service's record, its former primaries and the precedence of gained tags, so that health
+ * decides.
+ */
 export function applyResetPrimary(
   body: ResetPrimary,
   context: ApplyContext,
@@ -49,8 +53,11 @@ export function applyResetPrimary(
   const gainers = [...iterateInstances(service)].filter(
     (node) => context.state.extensions.get(node.path)?.health.annotations?.primaryGained,
   );
-  if (!context.state.primaries.removeAt(path) && gainers.length === 0)
+  const { primaries, formerPrimaries } = context.state;
+  const hasSuperseded = formerPrimaries.get(path).superseded.length > 0;
+  if (!primaries.removeAt(path) && gainers.length === 0 && !hasSuperseded)
     return rejected('NO_NODE', `the primary record of ${path}`);
+  formerPrimaries.removeAt(path);
   for (const node of gainers) context.annotate(node, 'primaryGained', undefined);
   electPrimary(path, context);
   context.audit('resetPrimary', body.service, body);

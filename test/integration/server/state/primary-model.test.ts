@@ -32,6 +32,8 @@ class Model {
   /** The instances with the tag, by how long their registration has had it. */
   readonly #claims = new Map<string, { hasGained: boolean }>();
   #primary: string | undefined;
+  #lastHolder: string | undefined;
+  readonly superseded = new Set<string>();
 
   write(id: string, server: Server, isUpdate: boolean): void {
     const previous = isUpdate ? this.servers.get(id) : undefined;
@@ -43,14 +45,25 @@ class Model {
     const hasGained =
       previous !== undefined && ![previous.state, server.state].includes('STARTING');
     this.#claims.set(id, { hasGained });
-    if (hasGained) this.record &&= id;
+    if (!hasGained) return;
+    this.record &&= id;
+    if (this.record === undefined && this.#lastHolder) this.superseded.add(this.#lastHolder);
+    this.superseded.delete(id);
+  }
+
+  stop(id: string): void {
+    const { hasTag } = this.servers.get(id)!;
+    this.servers.delete(id);
+    if (hasTag && this.#primary === undefined) this.superseded.delete(id);
   }
 
   /** Returns false if there was nothing to reset. */
   reset(): boolean {
     const gains = [...this.#claims].filter(([id, it]) => it.hasGained && this.servers.has(id));
-    const hasEffect = this.record !== undefined || gains.length > 0;
+    const hasEffect = this.record !== undefined || gains.length + this.superseded.size > 0;
     this.record = undefined;
+    this.superseded.clear();
+    if (hasEffect) this.#lastHolder = undefined;
     for (const [, claim] of gains) claim.hasGained = false;
     return hasEffect;
   }
@@ -58,17 +71,20 @@ class Model {
   /** Decides the primary after an operation, and returns the status of each claim. */
   elect(): string {
     const ids = [...this.#claims.keys()].filter((id) => this.servers.has(id));
-    const preferred = [...ids.filter((id) => id === this.#primary), ...ids];
-    const live = ids.filter((id) => !this.servers.get(id)!.isSuspect);
+    const eligible = ids.filter((id) => !this.superseded.has(id));
+    const preferred = [...eligible.filter((id) => id === this.#primary), ...eligible];
+    const live = eligible.filter((id) => !this.servers.get(id)!.isSuspect);
     const primary =
       this.record ??
       live.findLast((id) => this.#claims.get(id)!.hasGained) ??
       preferred.find((id) => live.includes(id) && this.servers.get(id)!.state === 'UP') ??
       preferred[0];
     this.#primary = primary;
-    const otherStatus = this.record === undefined ? 'standby' : 'superseded';
+    this.#lastHolder = primary ?? this.#lastHolder;
+    const getOtherStatus = (id: string) =>
+      this.record === undefined && eligible.includes(id) ? 'standby' : 'superseded';
     return ids
-      .map((id) => `${id} ${id === primary ? 'current' : otherStatus}`)
+      .map((id) => `${id} ${id === primary ? 'current' : getOtherStatus(id)}`)
       .sort()
       .join(', ');
   }
@@ -82,13 +98,14 @@ function applyToBoth({ kind, id, hasTag, state }: Operation, db: PrimaryDriver, 
     model.write(id, { hasTag, state }, kind !== 'start');
   } else if (kind === 'stop' && server !== undefined) {
     db.stop(id);
-    model.servers.delete(id);
+    model.stop(id);
   } else if (kind === 'expire' && isLive) {
     db.expire(id);
     model.servers.set(id, { ...server, isSuspect: true });
   } else if (kind === 'promote' && server?.hasTag) {
     db.promote(id);
     model.record = id;
+    model.superseded.clear();
   } else if (kind === 'reset' && model.reset()) db.reset();
 }
 
@@ -96,7 +113,7 @@ test('the annotations follow the rules after every operation', () => {
   const property = fc.property(
     fc.array(operation, { maxLength: 25, size: 'max' }),
     (operations) => {
-      const [db, model] = [new PrimaryDriver(), new Model()];
+      const [db, model] = [new PrimaryDriver().upgrade(), new Model()];
       db.checksInvariants = false;
       for (const step of operations) {
         applyToBoth(step, db, model);

@@ -22,6 +22,7 @@ export function claimByTag(
 ): void {
   const primary = truth.getPrimary(server.service);
   const isCertain = challenge(truth, server) && wasEstablished && truth.isClusterSettled;
+  primary.recordGain(server, isCertain);
   const isLatest = primary.beginChange();
   const period = getPeriod(server);
   world.schedule(CLAIM_MS, () => {

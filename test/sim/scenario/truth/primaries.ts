@@ -11,7 +11,23 @@ export class Primary {
   record: 'absent' | 'possible' | 'present' = 'absent';
   /** The servers that may have gained the tag or been promoted. They may keep the role while DOWN. */
   readonly challengers = new Set<Server>();
+  /** The servers that may have had the role when another one gained the tag. */
+  readonly #predecessors = new Set<Server>();
+  /** True after a gain that may have reached the cluster late, when any server had the role. */
+  #hasLateGain = false;
   #claimCount = 0;
+
+  recordGain(gainer: Server, isCertain: boolean): void {
+    for (const server of gainer.service.servers)
+      if (server !== gainer) this.#predecessors.add(server);
+    this.#hasLateGain ||= !isCertain;
+  }
+
+  /** A restore can bring an earlier verdict back, so a server's own gain does not end this. */
+  mayBeSuperseded(server: Server): boolean {
+    if (this.#predecessors.has(server)) return true;
+    return this.#hasLateGain && [...this.challengers].some((other) => other !== server);
+  }
 
   /** Makes the primary unknown. Returns a function that tells whether no other claim followed. */
   beginChange(): () => boolean {

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { mayHavePrimaryTag } from '../../../../src/common/codec/primary-tag.js';
 import { asTerm } from '../../../../src/common/model/id-types.js';
 import { toNamespaceRoot } from '../../../../src/common/model/namespace.js';
-import { PRIMARY_RECORDS_MAX } from '../../../../src/server/state/limits.js';
+import { PRIMARY_RECORDS_MAX, SUPERSEDED_IDS_MAX } from '../../../../src/server/state/limits.js';
 import { bytes, create, register, remove, rev, set } from '../../../support/state/driver.js';
 import { checkTree } from '../../../support/state/invariants.js';
 import { expireCheck, managed, reload, report, ttlCheck } from '../../../support/state/managed.js';
@@ -76,6 +76,59 @@ test.each<[...Case, promoted: string]>([
     db.expire('a', 'unlisted').update('b', PRIMARY).start('a', PRIMARY);
   expect(run(failOver(startPair())).claims).toBe(claims);
   expect(run(failOver(startPair().promote('a'))).claims).toBe(promoted);
+});
+
+describe('in an upgraded cluster without a record', () => {
+  const failOver = () => startPair().upgrade().stop('a').update('b', PRIMARY).start('a', PRIMARY);
+
+  // biome-ignore format: one case per line
+  test.each<Case>([
+    ['is running', (db) => db, 'a superseded, b current'],
+    ['has left', (db) => db.stop('a'), 'b current'],
+    ['has timed out', (db) => db.expire('a', 'unlisted'), 'b current'],
+    ['is a suspect', (db) => db.expire('a'), 'a superseded, b current'],
+    ['has dropped the tag', (db) => db.update('a', REPLICA), 'b current'],
+  ])('a gain supersedes the primary, which %s', (_, run, claims) => {
+    const db = run(startPair().upgrade()).update('b', PRIMARY);
+    expect(db.claims).toBe(claims);
+    expect(db.start('a', PRIMARY).stop('b').claims).toBe('a superseded');
+  });
+
+  // biome-ignore format: one case per line
+  test.each<Case>([
+    ['b restarts', (db) => db.stop('b').start('b', PRIMARY), 'a superseded, b current'],
+    ['b times out', (db) => db.expire('b'), 'a superseded, b current'],
+    ['b restarts while a is away', (db) => db.stop('a').stop('b').start('b', PRIMARY).start('a', PRIMARY).stop('b'), 'a superseded'],
+    ['both time out, and a returns first', (db) => db.expire('b', 'unlisted').expire('a', 'unlisted').start('a', PRIMARY), 'a superseded'],
+    ['b leaves after a checkpoint', (db) => new PrimaryDriver(reload(db.tree)).stop('b'), 'a superseded'],
+    ['b leaves after a restore', (db) => db.restore().start('a', PRIMARY).stop('b'), 'a superseded'],
+    ['a new pod replaces b', (db) => db.start('c', PRIMARY).stop('b'), 'a superseded, c current'],
+    ['a third server gains the tag and leaves', (db) => db.start('c', REPLICA).update('c', PRIMARY).stop('c'), 'a superseded, b superseded'],
+    ['a gains the tag', (db) => db.update('a', REPLICA).update('a', PRIMARY), 'a current, b superseded'],
+    ['a is promoted, and the record is reset', (db) => db.promote('a').reset(), 'a current, b standby'],
+    ['b leaves, and the service is reset', (db) => db.stop('b').reset(), 'a current'],
+    ['b leaves, and a is deployed again', (db) => db.stop('b').stop('a').start('a', PRIMARY), 'a current'],
+  ])('the former primary a has returned, and %s', (_, run, claims) => {
+    expect(run(failOver()).claims).toBe(claims);
+  });
+
+  test('a primary that drops and gains the tag does not supersede itself', () => {
+    const db = startPair().upgrade().update('a', REPLICA).update('a', PRIMARY);
+    expect(db.start('a', PRIMARY).claims).toBe('a current');
+  });
+
+  test("former primaries are forgotten with the service's node", () => {
+    const db = failOver().stop('a').stop('b');
+    expect(db.executeForCode(remove('/services/db'))).toBe('deleted');
+    expect(db.start('a', PRIMARY).claims).toBe('a current');
+  });
+
+  test('only the latest former primaries are remembered', () => {
+    const db = new PrimaryDriver().upgrade().start('s0', PRIMARY);
+    for (let i = 1; i <= SUPERSEDED_IDS_MAX + 1; i++)
+      db.start(`s${i}`, REPLICA).update(`s${i}`, PRIMARY);
+    expect(db.claims).toMatch(/^s0 standby, s1 superseded, /);
+  });
 });
 
 describe('when a check has moved the role from a to the younger b', () => {

@@ -436,6 +436,12 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     capacityBytes: 1e8,
     isConfigured: true,
   },
+  'former primaries': {
+    table: 'formerPrimaries',
+    path: '/services/db',
+    lastHolder: 'c',
+    superseded: ['a', 'b'],
+  },
 };
 
 export function encodeRow(row: StateRow): Row {
