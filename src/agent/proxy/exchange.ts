@@ -120,6 +120,10 @@ export class Exchange implements CallHandler {
     return this.#call?.instance;
   }
 
+  get upstreamSocket(): Socket | undefined {
+    return this.#upgradedSocket ?? this.#upstream?.socket ?? undefined;
+  }
+
   start(route: FixedRoute | undefined, wantsUpgrade: boolean): void {
     const { url, headers } = this.#request;
     this.#wantsUpgrade = wantsUpgrade;

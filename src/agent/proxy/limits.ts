@@ -4,6 +4,16 @@
 export const CONNECTIONS_MAX = 2_048;
 /** Estimated memory of a client connection with a call in progress, including its upstream one. */
 export const CONNECTION_BYTES = 48 * 1024;
+/** Measured memory that a connection holds in addition while its reader is behind, besides the kernel's. */
+export const BLOCKED_CONNECTION_BYTES = 192 * 1024;
+/** The most that the kernel receives for a socket that is not read: Linux's default `tcp_rmem`. */
+export const UNREAD_BYTES_MAX = 32 * 1024 * 1024;
+/** The share of the agent's memory that may be in use before slow readers are held to the budget. */
+export const BACKLOG_PROCESS_SHARE = 0.7;
+/** Interval at which the backlog is checked. The rest of the memory is for what arrives meanwhile. */
+export const BACKLOG_CHECK_MS = 200;
+/** The same interval after an excess, because buffers can fill at a gigabyte per second. */
+export const BACKLOG_RECHECK_MS = 20;
 /** Maximum number of requests of one connection that wait for a response. */
 export const PIPELINED_REQUESTS_MAX = 32;
 /** Maximum number of services that are subscribed to at once. */

@@ -11,6 +11,7 @@ import { type BoundListener, listenOnAll } from '../../common/rpc/tcp-listener.j
 import { RejectionLogThrottle } from '../../common/security/rejection-log-throttle.js';
 import type { Listener } from '../context.js';
 import { AdmissionQueue } from './admission-queue.js';
+import type { ProxiedConnection } from './backlog-limiter.js';
 import { Exchange, type FixedRoute } from './exchange.js';
 import { formatHead, hasBody, omitHeaders } from './headers.js';
 import * as limits from './limits.js';
@@ -167,7 +168,7 @@ export class ProxyListener implements Listener {
   }
 
   #track(socket: Socket): Connection {
-    const { metrics, time, memory } = this.#runtime;
+    const { metrics, time, memory, backlog } = this.#runtime;
     const quotaKey = `${socket.localPort}`;
     const connection: Connection = {
       socket,
@@ -178,26 +179,47 @@ export class ProxyListener implements Listener {
       sentBytes: 0,
       sentAtMs: time.nowMs(),
     };
+    const proxied: ProxiedConnection = {
+      getSockets: () => {
+        const upstream = connection.current?.upstreamSocket;
+        return upstream === undefined ? [socket] : [socket, upstream];
+      },
+      evict: () => this.#evict(connection),
+    };
     this.#connections.set(socket, connection);
+    backlog.add(proxied);
     metrics.connections.inc();
     memory.add(quotaKey, limits.CONNECTION_BYTES);
     socket.once('close', () => {
       this.#connections.delete(socket);
+      backlog.delete(proxied);
       metrics.connections.dec();
       memory.add(quotaKey, -limits.CONNECTION_BYTES);
     });
     return connection;
   }
 
+  #evict({ socket, current }: Connection): void {
+    const message =
+      'the agent is short of memory, and its data was read too slowly: give the agent more memory';
+    this.#countClosed('slow_client', message);
+    current?.abort();
+    resetConnection(socket);
+  }
+
+  #countClosed(reason: ProxyError['reason'] | 'slow_client', message: string): void {
+    const { metrics, logger, time } = this.#runtime;
+    metrics.countError(reason);
+    if (this.#logThrottle.shouldLog({ peer: this.address, reason }, time.nowMs()))
+      logger.warn(
+        { event: 'proxy.connection_failed', listener: this.address, reason },
+        `closed a connection to ${this.address}: ${message}`,
+      );
+  }
+
   /** Closes a connection that the HTTP server does not own. A TCP client gets no explanation. */
   #reject(socket: Socket, error: ProxyError): void {
-    const { metrics, logger, time } = this.#runtime;
-    metrics.countError(error.reason);
-    if (this.#logThrottle.shouldLog({ peer: this.address, reason: error.reason }, time.nowMs()))
-      logger.warn(
-        { event: 'proxy.connection_failed', listener: this.address, reason: error.reason },
-        `closed a connection to ${this.address}: ${error.message}`,
-      );
+    this.#countClosed(error.reason, error.message);
     if (this.#mode?.protocol === 'tcp') return void socket.destroy();
     const statusLine = `HTTP/1.1 ${error.status} ${error.statusText}`;
     socket.write(formatHead(statusLine, [...error.headers, 'connection', 'close']));

@@ -2,11 +2,13 @@
 
 import { ClientMemory } from '../../common/admission/client-memory.js';
 import type { Logger, Time } from '../../common/lib/environment.js';
-import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
+import { getMemoryBudgets, readMemoryLimits } from '../../common/lib/memory/process-memory.js';
 import { parseHostName } from '../../common/lib/net/address.js';
 import { RunningClock } from '../../common/lib/time/running-time.js';
+import { computeUsableBytes } from '../../common/model/memory-budgets.js';
 import type { InheritedSockets } from '../../common/rpc/inherited-sockets.js';
 import type { AgentContext, NetworkAccess } from '../context.js';
+import { BacklogLimiter } from './backlog-limiter.js';
 import { Dialer } from './dialer.js';
 import { ProxyMetrics } from './metrics.js';
 import { ServiceTable } from './services.js';
@@ -27,6 +29,7 @@ export interface ProxyRuntime {
   readonly network: NetworkAccess | undefined;
   /** The memory of all connections. Each listener counts as one client. */
   readonly memory: ClientMemory;
+  readonly backlog: BacklogLimiter;
   readonly dialer: Dialer;
   readonly services: ServiceTable;
   readonly writeBatch: WriteBatch;
@@ -46,6 +49,8 @@ export function getRuntime(context: AgentContext): ProxyRuntime {
 function createRuntime(context: AgentContext): ProxyRuntime {
   const { time, logger, settings } = context;
   const metrics = new ProxyMetrics(context.metrics);
+  const memory = new ClientMemory(getMemoryBudgets().proxy);
+  const processBytesMax = computeUsableBytes(readMemoryLimits());
   return {
     time,
     runningClock: new RunningClock(time),
@@ -55,7 +60,8 @@ function createRuntime(context: AgentContext): ProxyRuntime {
     allowedHosts: settings.allowedHosts?.map(parseHostName) ?? [],
     metrics,
     network: context.network,
-    memory: new ClientMemory(getMemoryBudgets().proxy),
+    memory,
+    backlog: new BacklogLimiter({ time, memory, processBytesMax }),
     dialer: new Dialer(time, context.network?.host),
     services: new ServiceTable(context, metrics),
     writeBatch: new WriteBatch(),

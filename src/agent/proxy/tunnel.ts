@@ -51,6 +51,10 @@ export class Tunnel implements CallHandler {
     return this.#call?.instance;
   }
 
+  get upstreamSocket(): Socket | undefined {
+    return this.#upstream;
+  }
+
   connectToService(options: CallOptions): void {
     try {
       this.#call = new Call(this.#runtime, { ...options, connectOnly: true }, this);

@@ -147,7 +147,7 @@ export const LOG_EVENTS = {
     'Another member has a different join secret, and is admitted because none is required.',
   'peer.up': 'Another member is reachable again.',
   'proxy.connection_failed':
-    'The agent closed a connection to its proxy or a fixed port, because it could not forward it.',
+    'The agent closed a connection to its proxy or a fixed port, because it could not forward it, or because slow readers held too much memory.',
   'quarantine.halted': 'Too many voters have damaged disks, so no leader can be elected.',
   'quarantine.started':
     'The disk was damaged. The member does not vote or serve clients until it has refetched its state.',

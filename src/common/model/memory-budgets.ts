@@ -62,9 +62,13 @@ export type MemoryBudgets = Readonly<
   Record<keyof typeof MEMBER_BUDGETS | keyof typeof AGENT_BUDGETS, number>
 >;
 
-export function computeMemoryBudgets({ limitBytes, heapMaxBytes }: MemoryLimits): MemoryBudgets {
-  // In a container, V8 limits the heap to half of the memory. A lower limit reduces the budgets.
-  const scale = Math.min(limitBytes, 2 * heapMaxBytes) / REFERENCE_MEMORY_BYTES;
+/** In a container, V8 limits the heap to half of the memory. A lower limit reduces the result. */
+export function computeUsableBytes({ limitBytes, heapMaxBytes }: MemoryLimits): number {
+  return Math.min(limitBytes, 2 * heapMaxBytes);
+}
+
+export function computeMemoryBudgets(limits: MemoryLimits): MemoryBudgets {
+  const scale = computeUsableBytes(limits) / REFERENCE_MEMORY_BYTES;
   const entries = Object.entries<Budget>({ ...MEMBER_BUDGETS, ...AGENT_BUDGETS }).map(
     ([name, { share, min = 0, max = Infinity }]) => [
       name,
