@@ -637,7 +637,10 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
   const replacementReason =
     options.reason === undefined ? replacementNote : `${options.reason} (${replacementNote})`;
   const reason = isInUse ? replacementReason : options.reason;
-  const overlapMs = isInUse && options.leaked !== true ? ROTATION_OVERLAP_MS : undefined;
+  // An expired secret stays invalid. Without an overlap it would count as leaked, which removes the
+  // Consul services that it has registered.
+  const isKnown = rules.some((rule) => rule.kind === 'token' && rule.name === name);
+  const overlapMs = isKnown && options.leaked !== true ? ROTATION_OVERLAP_MS : undefined;
   if (isInUse) await previewDeregistrations(client, { kind: 'token', name, roles });
   const changeOptions = toChangeOptions({ ...options, reason });
   const sendCreateRequest = () =>

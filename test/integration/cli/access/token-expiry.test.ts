@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { createToken } from '../../../../src/cli/commands/access.js';
 import { runAllChecks } from '../../../../src/cli/commands/doctor/report.js';
 import { runStatus } from '../../../../src/cli/commands/status/command.js';
 import { describeWhy, fetchInstanceDetails } from '../../../../src/cli/commands/why.js';
@@ -110,6 +111,29 @@ test('a one-hour token is reported as expiring only while it must renew a check 
   }
   expect(await expiringTokenNames(admin)).toEqual(['renewing']);
 });
+
+test.each([
+  [{}, 1],
+  [{ leaked: true }, 0],
+] as const)(
+  'reusing the name of an expired token with %j leaves %i of its Consul services',
+  async (flags, count) => {
+    await addToken('job', { expiresInMs: HOUR });
+    const url = `http://${http.harness.member.protocolServers.at(-1)!.address}/v1/agent/service/register`;
+    const body = JSON.stringify({ Name: 'web', Port: 80 });
+    const register = async () =>
+      (await fetch(url, { method: 'PUT', headers: bearer('job'), body })).status;
+    expect(await register()).toBe(200);
+    await addToken('job', { expiresInMs: -HOUR });
+    vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+    vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    onTestFinished(() => void vi.restoreAllMocks());
+    await createToken(admin, { name: 'job', service: 'web', ttl: HOUR, ...flags });
+    await http.harness.time.advance(5_000);
+    expect((await admin.instances('web')).instances).toHaveLength(count);
+    expect(await register()).toBe(403);
+  },
+);
 
 test('a client is warned only about its own token and the tokens of namespaces that it operates', async () => {
   await admin.admin.createNamespace('staging');
