@@ -38,3 +38,8 @@ export const PENDING_LOOKUPS_MAX = 10_000;
  * syncs, and are few enough to finish within one request's timeout.
  */
 export const APPLY_BATCH_RESOURCES_MAX = 64;
+/**
+ * Maximum length of the log lines that wait for a slow reader. That is about 20,000 lines, which
+ * outlasts the restart of a log shipper.
+ */
+export const OUTPUT_QUEUE_CHARACTERS_MAX = 4 * 1024 * 1024;

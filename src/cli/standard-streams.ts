@@ -6,10 +6,19 @@
 import { write, writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import { isatty } from 'node:tty';
+import type { OutputQueue } from './output-queue.js';
 import { IS_WINDOWS } from './windows.js';
 
 /** Retry interval while a pipe that another process has made non-blocking is full. */
 const RETRY_INTERVAL_MS = 2;
+
+/** The queues that take over a stream's writes, by descriptor. */
+const queues = new Map<number, OutputQueue>();
+
+/** Sends all later writes of a replaced stream through the queue, so that they never block. */
+export function redirectStandardStream(fd: 1 | 2, queue: OutputQueue): void {
+  queues.set(fd, queue);
+}
 
 /** Replaces the streams that are not terminals. It must be called before their first use. */
 export function replaceStandardStreams(): void {
@@ -19,10 +28,14 @@ export function replaceStandardStreams(): void {
     // written asynchronously, so that a full pipe does not block the event loop and its keepalives.
     const stream = new Writable({
       decodeStrings: false,
-      write: (data: string | Buffer, encoding, callback) =>
-        typeof data !== 'string' && fd === 1
-          ? writeInBackground(data, callback)
-          : writeAll(fd, Buffer.from(data as string, encoding), callback),
+      write: (data: string | Buffer, encoding, callback) => {
+        const queue = queues.get(fd);
+        if (queue !== undefined) {
+          queue.write(String(data));
+          callback();
+        } else if (typeof data !== 'string' && fd === 1) writeInBackground(data, callback);
+        else writeAll(fd, Buffer.from(data as string, encoding), callback);
+      },
     });
     Object.defineProperty(process, name, { value: Object.assign(stream, { fd }) });
   }

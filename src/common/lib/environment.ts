@@ -124,6 +124,7 @@ export const LOG_EVENTS = {
   'join.ambiguous':
     'Members of several clusters responded to a joining member. It waits until only one cluster remains.',
   'listener.insecure': 'Ports are exposed to a network without authentication or encryption.',
+  'log.dropped': 'Log lines were dropped, because standard error was not read fast enough.',
   'log.truncated': 'A torn, unacknowledged write at the end of the log was truncated at startup.',
   'member.failed': 'The member hit a fatal error and is stopping.',
   'member.fenced':
