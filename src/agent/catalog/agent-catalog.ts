@@ -377,13 +377,11 @@ async function readOnce<State extends { readonly lastChangeRevision: number }>(
   wait?: CatalogWaitOptions,
 ): Promise<State> {
   try {
-    await reader.ready();
-    if (wait !== undefined) {
-      await reader.waitForChange(wait);
-      // A service that has appeared in the meantime needs its own authorization.
-      await reader.ready();
-    }
-    return reader.getState();
+    const state = await reader.read();
+    if (wait === undefined) return state;
+    await reader.waitForChange(wait);
+    // A service that has appeared in the meantime needs its own authorization.
+    return await reader.read();
   } finally {
     reader.stop();
   }

@@ -78,6 +78,12 @@ export class ViewReader<State extends { readonly lastChangeRevision: number }>
     return this.getViewState();
   }
 
+  /** Returns the state once the view is ready and the token is authorized. */
+  async read(): Promise<State> {
+    await this.ready();
+    return this.getState();
+  }
+
   protected getViewState(): State {
     const state = this.view.getState();
     return this.#options.region?.apply(state) ?? state;
@@ -175,16 +181,24 @@ export class CatalogViewReader extends ViewReader<CatalogState> {
     this.#allowsEmpty = allowsEmpty;
   }
 
-  override async ready(): Promise<void> {
-    await super.ready();
-    if (!this.#isRestricted) return;
-    for (const name of this.view.getState().services.keys()) this.requestGrant(servicePath(name));
+  /**
+   * Returns the state whose services were authorized. A newer one could have a further service, and
+   * a client that got its revision without that service would never be notified of it.
+   */
+  override async read(): Promise<CatalogState> {
+    await this.ready();
+    if (!this.#isRestricted) return super.getState();
+    const state = this.getViewState();
+    for (const name of state.services.keys()) this.requestGrant(servicePath(name));
     await this.awaitGrants();
+    return this.#isRestricted ? this.#selectGranted(state) : super.getState();
   }
 
   override getState(): CatalogState {
-    if (!this.#isRestricted) return super.getState();
-    const state = this.getViewState();
+    return this.#isRestricted ? this.#selectGranted(this.getViewState()) : super.getState();
+  }
+
+  #selectGranted(state: CatalogState): CatalogState {
     const services = new Map(
       [...state.services].filter(([name]) => this.isGranted(servicePath(name))),
     );

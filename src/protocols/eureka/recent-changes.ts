@@ -2,7 +2,8 @@
  * The instances that recently changed in Eureka's lists, for `/apps/delta`. They are found by
  * comparing successive states of the catalog, so they include instances that a traffic split hides.
  * A member also compares while no client polls it, because a client may fail over to it from another
- * member.
+ * member. That one may be cut off and serve an old list, so no change expires while any member lacks
+ * a quorum: Eureka's hash would not reveal to its clients what they have missed.
  */
 import type { CatalogState } from '../../common/catalog/catalog-reader.js';
 import { estimateInstanceBytes } from '../../common/catalog/instance-size.js';
@@ -21,6 +22,8 @@ import { type Delta, listInstances } from './response-encoders.js';
 /** How long a change is retained. Eureka retains changes for the same time. */
 const RETENTION_MS = 180_000;
 const REFRESH_INTERVAL_MS = 5_000;
+/** Listing the members is too expensive for every poll. */
+const MEMBER_CHECK_INTERVAL_MS = 1_000;
 
 interface Change {
   readonly instance: Instance;
@@ -43,8 +46,13 @@ class RecentChanges {
   readonly #removed = new Map<string, Change>();
   /** Estimated memory of both. */
   #bytes = 0;
-  /** From this time on, no change of the last RETENTION_MS is missing. */
-  #completeFromMs = Number.POSITIVE_INFINITY;
+  /** The latest expiry of the changes that were evicted, or that happened before the start. */
+  #missingUntilMs = Number.POSITIVE_INFINITY;
+  /** Whether all of those have expired, so that no client can need them. */
+  #isComplete = false;
+  /** No change expires before this time, which is RETENTION_MS after a member was last cut off. */
+  #retainUntilMs = 0;
+  #membersCheckedAtMs = Number.NEGATIVE_INFINITY;
   #version = 0;
   /** The changes by service, until the next one. */
   #grouped: Pick<Delta, 'updated' | 'removed'> | undefined;
@@ -77,7 +85,7 @@ class RecentChanges {
 
   /** Returns the changes, without the removals from services that the client may not read. */
   list(identities: readonly string[]): Delta {
-    const { service, namespace, time } = this.#deps;
+    const { service, namespace } = this.#deps;
     // A token can select a namespace whose changes are not recorded. It gets the full list.
     if (resolveNamespaceRoot({ identities, namespace }) !== toNamespaceRoot(namespace))
       return { updated: new Map(), removed: new Map(), isComplete: false, key: '' };
@@ -90,7 +98,7 @@ class RecentChanges {
       (name) => !service.access.allows(identities, 'read', servicePath(name)),
     );
     for (const name of hidden) removed.delete(name);
-    const isComplete = time.nowMs() >= this.#completeFromMs;
+    const isComplete = this.#isComplete;
     const key = [this.#version, isComplete, ...hidden].join('/');
     return { updated: this.#grouped.updated, removed, isComplete, key };
   }
@@ -99,15 +107,34 @@ class RecentChanges {
     const nowMs = this.#deps.time.nowMs();
     for (const name of compareCatalogs(this.#catalog ?? EMPTY_CATALOG, catalog).names)
       yield* this.#compareService(name, listInstances(catalog, name), hasAnyAcl);
-    if (this.#catalog === undefined) this.#completeFromMs = nowMs + RETENTION_MS;
+    if (this.#catalog === undefined) this.#missingUntilMs = nowMs + RETENTION_MS;
     this.#catalog = catalog;
+    this.#checkMembers(nowMs);
+    this.#expire(nowMs);
+  }
+
+  #checkMembers(nowMs: number): void {
+    if (nowMs - this.#membersCheckedAtMs < MEMBER_CHECK_INTERVAL_MS) return;
+    this.#membersCheckedAtMs = nowMs;
+    const members = this.#deps.service.members();
+    if (members.some(({ reachable, status }) => !reachable || !status.hasQuorum))
+      this.#retainUntilMs = nowMs + RETENTION_MS;
+  }
+
+  /** Drops the expired changes, and the oldest ones beyond the memory budget. */
+  #expire(nowMs: number): void {
+    const isExpired = (atMs: number) => Math.max(atMs, this.#retainUntilMs) <= nowMs;
     const bytesMax = getMemoryBudgets().eurekaChanges;
     for (const changes of [this.#updated, this.#removed])
       for (const [key, { expiresAtMs }] of changes) {
-        if (this.#bytes <= bytesMax && expiresAtMs > nowMs) break;
-        this.#completeFromMs = Math.max(this.#completeFromMs, expiresAtMs);
+        if (!isExpired(expiresAtMs)) {
+          if (this.#bytes <= bytesMax) break;
+          this.#missingUntilMs = Math.max(this.#missingUntilMs, expiresAtMs);
+          this.#isComplete = false;
+        }
         this.#remove(changes, key);
       }
+    this.#isComplete ||= isExpired(this.#missingUntilMs);
   }
 
   *#compareService(name: string, instances: readonly Instance[], hasAnyAcl: boolean): Steps {

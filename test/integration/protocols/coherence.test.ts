@@ -3,5 +3,8 @@ import { inject, test } from 'vitest';
 import { checkCoherence } from '../../support/coherence/run.js';
 
 test('long-running readers hold what new ones get, after concurrent operations', async () => {
-  await checkCoherence({ seed: inject('seed'), faults: ['none', 'disconnect', 'clientPartition'] });
+  await checkCoherence({
+    seed: inject('seed'),
+    faults: ['slowClients', 'disconnect', 'clientPartition'],
+  });
 });

@@ -7,6 +7,7 @@ const FAULTS: readonly Fault[] = [
   'disconnect',
   'disconnectAndRestart',
   'clientPartition',
+  'slowClients',
   'memberPartition',
   'memberRestart',
   'agentRestart',
@@ -26,6 +27,11 @@ test('readers are coherent after a restore', async () => {
 
 test('readers are coherent when they return after a restore', async () => {
   await checkCoherence({ seed: seed + 3, faults: ['none', 'disconnectAndRestore'] });
+});
+
+test('readers are coherent when they leave a member that was cut off for long', async () => {
+  const faults = ['none', 'longMemberPartition'] as const;
+  await checkCoherence({ seed: seed + 4, faults, idleInstances: 1_001 });
 });
 
 test("readers are coherent in a catalog so large that Eureka's deltas are partial", async () => {

@@ -12,6 +12,7 @@ import { startClientPort } from '../../../src/protocols/client-port.js';
 import { encodeBackupFile } from '../../../src/server/backup/backup-file.js';
 import { restoreBackup } from '../../../src/server/member/disaster-recovery/restore.js';
 import { type RunningMember, startMember } from '../../../src/server/member/main.js';
+import type { MemberView } from '../../../src/server/member/member-api.js';
 import { connect } from '../client/connect.js';
 import type { Listeners } from '../conformance/readers.js';
 import { FaultProxy } from '../fault-injection/tcp-proxy.js';
@@ -137,6 +138,16 @@ export class CoherenceCluster {
     this.#eurekaOffsetMs += 180_000;
   }
 
+  /** Cuts r0 off from its peers, and resolves when r1 knows that and has a leader. */
+  async cutOffFirstMember(): Promise<void> {
+    this.members[0]!.peerLink.refuse();
+    this.members[0]!.peerLink.closeConnections();
+    const { service } = this.#runningMembers[1]!;
+    const isCutOff = ({ status, reachable }: MemberView) =>
+      status.name === 'r0' && !(reachable && status.hasQuorum);
+    await until(() => service.members().some(isCutOff) && service.status().hasQuorum);
+  }
+
   /** Takes a backup, and returns the function that replaces the cluster with it. */
   async backUp(): Promise<() => Promise<void>> {
     const file = join(this.#directory, 'backup');
@@ -199,7 +210,7 @@ export class CoherenceCluster {
       root,
       agent: await access.createToken('agent', { roles: ['service'] }),
       all: await createToken('all', 'read *', 'read /config'),
-      narrow: await createToken('narrow', 'read rare', 'read /config/a'),
+      narrow: await createToken('narrow', 'read rare', 'read new-*', 'read /config/a'),
       changing: await createToken('changing', 'read db', 'read /config'),
       staging: await staging.admin.access.createToken('ci', { roles: ['caller'] }),
     };

@@ -3,15 +3,19 @@
  * has been running on two members and an agent must then come to hold what the same reader gets
  * from a restarted member or a new agent. The seed fixes the operations, but not their interleaving.
  */
+import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { expect, onTestFinished } from 'vitest';
 import type { Random } from '../../../src/common/lib/environment.js';
 import { RESTORED_SESSION_MS } from '../../../src/common/model/limits.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
+import { connect } from '../client/connect.js';
 import type { Listeners } from '../conformance/readers.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
+import { until } from '../server/real-members.js';
 import { CoherenceCluster, type TokenName } from './cluster.js';
+import { send } from './http.js';
 import * as http from './http-readers.js';
 import * as other from './other-readers.js';
 import { type Reader, RunningReader } from './reader.js';
@@ -20,6 +24,9 @@ import { Draw, OPERATIONS, SERVICES, Workload } from './workload.js';
 const WRITERS = 4;
 /** Longer than the 1.5 s after which readers become stale. */
 const OUTAGE_MS = 2_000;
+const LINK_DELAY_MS = 150;
+/** Longer than the second for which a blocking query on the whole catalog first pauses. */
+const CATALOG_THROTTLE_MS = 1_500;
 
 const listServiceReaders = (service: string) => [
   http.blockingQuery(`health/service/${service}`),
@@ -229,6 +236,49 @@ async function restoreCluster(run: CoherenceRun): Promise<void> {
   await sleep(RESTORED_SESSION_MS);
 }
 
+/**
+ * Creates services in quick succession. The slow link makes the later ones arrive while the agent
+ * has a narrow token authorized for the first. No operation follows, which could hide a missed one.
+ */
+async function createServices({ cluster, workload, random, groups }: CoherenceRun): Promise<void> {
+  const prefix = `new-${random.below(2 ** 30)}`;
+  const create = (n: number) =>
+    workload.admin.register(`${prefix}-${n}`, { address: '10.5.0.1', port: 80 }, { static: true });
+  const watch = groups.agent.get('Consul catalog/services as narrow')!;
+  // Each request with the token repeats its denied authorizations, which would delay the watch.
+  const others = [...groups.agent].filter(([name, it]) => name.endsWith('narrow') && it !== watch);
+  for (const [, reader] of others) reader.moveTo(undefined);
+  await create(0);
+  await until(() => `${prefix}-0` in Object(watch.value));
+  await sleep(CATALOG_THROTTLE_MS);
+  for (const { clientLink } of cluster.members) clientLink.delay(LINK_DELAY_MS);
+  await Promise.all([create(1), sleep(LINK_DELAY_MS).then(() => create(2))]);
+  await sleep(2 * LINK_DELAY_MS);
+  cluster.heal();
+  for (const [, reader] of others) reader.moveTo(cluster.agents.old);
+}
+
+/**
+ * The readers of r0 move to r1, after r0 has been cut off for longer than Eureka's deltas list a
+ * change. The one change that they have missed keeps Eureka's hash. It needs idle instances.
+ */
+async function leaveCutOffMember(run: CoherenceRun): Promise<void> {
+  const { cluster } = run;
+  const [at, token] = [run.getListeners(1), cluster.tokens.root];
+  const pollEureka = async () => text(await send(`${at.eureka}/eureka/apps/delta`, { token }));
+  for (const reader of run.groups.r0.values()) reader.moveTo(run.getListeners(0));
+  await cluster.cutOffFirstMember();
+  await using client = connect(at.grpc, { token, learnMembers: false });
+  const { id, port } = (await client.instances('idle')).instances[0]!;
+  const address = `10.6.1.${run.random.below(256)}`;
+  await client.register('idle', { address, port }, { id, static: true, takeover: true });
+  await pollEureka();
+  cluster.expireEurekaChanges();
+  await pollEureka();
+  for (const reader of run.groups.r0.values()) reader.moveTo(at);
+  cluster.heal();
+}
+
 /** Each runs operations, injects its fault, and resolves when the fault has ended. */
 const FAULTS = {
   none: (run) => run.operate(),
@@ -258,6 +308,8 @@ const FAULTS = {
     }
     await Promise.all([run.operate(), sleep(OUTAGE_MS).then(() => run.cluster.heal())]);
   },
+  longMemberPartition: leaveCutOffMember,
+  slowClients: (run) => run.operate().then(() => createServices(run)),
   memberRestart: (run) =>
     Promise.all([run.operate(), run.cluster.restartMember(run.random.below(2))]),
   agentRestart: (run) => Promise.all([run.operate(), run.cluster.restartAgent('old')]),

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { READ } from '../../../../src/common/model/node.js';
 import { writeRelease } from '../../../support/builders/release.js';
 import { connect } from '../../../support/client/connect.js';
+import { startMembers } from '../../../support/protocols/all-protocols.js';
 import { EurekaApi, startEurekaMember } from '../../../support/protocols/eureka.js';
 
 async function fetchActions(eureka: EurekaApi, path = '/apps/delta'): Promise<string[]> {
@@ -45,6 +46,22 @@ test('a member that was never polled lists an expired instance as DELETED for th
   expect(await fetchActions(eureka)).toEqual(['ADDED WEB/b', 'DELETED WEB/a']);
   await harness.time.advance(20_000);
   expect(await fetchActions(eureka)).toEqual(['ADDED WEB/b']);
+});
+
+test('no change expires while a member is unreachable, whose clients may have missed it', async () => {
+  const { listeners, members, time, stopLeader } = await startMembers(3);
+  await stopLeader();
+  const eureka = new EurekaApi(listeners[0]!.eureka);
+  await eureka.register();
+  await eureka.list('/apps');
+  await eureka.send('DELETE /apps/WEB/a');
+  await time.advance(200_000);
+  expect(await fetchActions(eureka)).toEqual(['DELETED WEB/a']);
+  const { name } = members[0]!.service.members().find(({ reachable }) => !reachable)!.status;
+  await using client = connect(listeners[0]!.grpc, { learnMembers: false });
+  await time.advanceUntil(client.admin.changeMember('remove', name));
+  await time.advance(200_000);
+  expect(await fetchActions(eureka)).toEqual([]);
 });
 
 test('a delta lists an instance as DELETED when a traffic split hides it', async () => {
