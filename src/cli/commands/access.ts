@@ -97,7 +97,10 @@ export function addAccess(program: Command): void {
     .option(...FORCE_OPTION)
     .option(...REASON_OPTION)
     .quickAction(revokeRoles)
-    .examples([['cert:ann', 'takes effect immediately, also on open connections']]);
+    .examples([
+      ['cert:ann', 'in all namespaces; immediately, also on open connections'],
+      ['cert:ann --namespace default', 'only in that namespace'],
+    ]);
   const token = group.child('token', 'create and remove access tokens for applications');
   addTokens(token);
   token.examples([['create --service web', 'create a token and print it']]);
@@ -357,16 +360,44 @@ async function isUnknownToken({ admin }: Client, identity: string): Promise<bool
   return rules?.some(({ kind, name }) => kind === 'token' && name === token) === false;
 }
 
+/**
+ * Revokes the roles in the selected namespace, or in all if none is selected. The client's own
+ * namespace comes last, because the identity may be the client's.
+ */
 export async function revokeRoles(
   client: Client,
   identity: string,
   flags: ChangeFlags,
+  command: Command,
 ): Promise<void> {
-  await previewDeregistrations(client, { kind: 'holder', name: identity, removed: true });
-  const revision = await client.admin.access
-    .remove('holder', identity, toChangeOptions(flags))
-    .catch(rethrowUnknownRule);
-  printText(`revoked all roles of ${identity}, revision ${revision}`);
+  const revoke = async (scoped: Client, where: string): Promise<void> => {
+    await previewDeregistrations(scoped, { kind: 'holder', name: identity, removed: true });
+    const revision = await scoped.admin.access.remove('holder', identity, toChangeOptions(flags));
+    printText(`revoked all roles of ${identity}${where}, revision ${revision}`);
+  };
+  let hasRevoked = false;
+  for (const namespace of await listOtherNamespaces(client, identity)) {
+    await using scoped = await openClient(command, namespace);
+    const rules = await scoped.admin.access.rules();
+    if (!rules.some(({ kind, name }) => kind === 'holder' && name === identity)) continue;
+    await revoke(scoped, ` in the namespace ${namespace}`);
+    hasRevoked = true;
+  }
+  await revoke(client, '').catch((error) => {
+    if (!hasRevoked || !isRollcallError(error, 'NO_NODE')) rethrowUnknownRule(error);
+  });
+}
+
+/**
+ * Returns the further namespaces that a revocation covers. A token needs none: the cluster removes
+ * its bindings with it, and a pattern such as `token:*` means other tokens in each namespace.
+ */
+async function listOtherNamespaces({ admin }: Client, identity: string): Promise<string[]> {
+  if (process.env.ROLLCALL_NAMESPACE || identity.startsWith('token:')) return [];
+  if (resolveNamespace((await admin.access.signInInfo()).identities) !== DEFAULT_NAMESPACE)
+    return [];
+  const names = (await admin.namespaces()).map(({ name }) => name);
+  return names.filter((name) => name !== DEFAULT_NAMESPACE);
 }
 
 interface IssuerFlags extends ChangeFlags, Omit<IssuerOptions, 'issuer'> {
@@ -632,6 +663,7 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
     (rule) => isRotation && rule.kind === 'token' && rule.name === name,
   );
   const [roles, ttlMs] = [chooseRoles(options, previousToken), chooseTtl(options, previousToken)];
+  if (isInUse && options.leaked !== true) rejectNewRoles(previousToken!, roles);
   // The audit log records creation and rotation the same way, so mention a rotation in the reason.
   const replacementNote = 'replaces the previous token';
   const replacementReason =
@@ -656,6 +688,16 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
   if (!isInUse) return;
   const validity = describePreviousToken(overlapMs, previousToken?.expiresAt ?? 0);
   note(`the previous token is ${validity}: give the new one to the applications that use it`);
+}
+
+/** Roles belong to a token's name, so during the overlap the old secret would get new ones too. */
+function rejectNewRoles({ name, roles: held }: AccessRuleView, roles: readonly string[]): void {
+  const added = roles.filter((role) => !held.includes(role));
+  if (added.length === 0 || held.includes('admin')) return;
+  throw new Failure(
+    `the old secret of token ${name} would get the role ${added.join(', ')} too, because it stays valid for an hour`,
+    'use --leaked or another name; to give both secrets the new roles, first run `rollcall access grant`',
+  );
 }
 
 const isRole = (name: string) => (rule: AccessRuleView) =>

@@ -8,3 +8,6 @@ export const ANONYMOUS_ACTOR_VERSION = 14;
 
 /** The cluster version from which a managed instance stays when its owner's token expires. */
 export const OUTLASTS_EXPIRY_VERSION = 14;
+
+/** The cluster version from which the role bindings of an issuer are removed with it. */
+export const ISSUER_BINDINGS_VERSION = 14;

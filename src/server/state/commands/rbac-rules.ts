@@ -4,6 +4,7 @@
  * themselves out. Only a new cluster is enforced without one, until an owner token grants the role.
  */
 import {
+  findIssuerName,
   type IssuerRule,
   isBuiltInRole,
   LOCAL_MEMBER_IDENTITY,
@@ -12,7 +13,10 @@ import {
   type RuleKind,
   type TokenRule,
 } from '../../../common/model/access.js';
-import { INITIAL_ENFORCEMENT_VERSION } from '../../../common/model/access-versions.js';
+import {
+  INITIAL_ENFORCEMENT_VERSION,
+  ISSUER_BINDINGS_VERSION,
+} from '../../../common/model/access-versions.js';
 import type { RemoveRule, SetRule } from '../../../common/model/command.js';
 import type { Outcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
 import { RULES_MAX } from '../../../common/model/limits.js';
@@ -53,8 +57,15 @@ export function applyRemoveRule(body: RemoveRule, context: ApplyContext): Outcom
   const mayLockOut = root === ROOT && rbac.mode === 'enforce' && ruleKind !== 'mode';
   if (mayLockOut && isLastAdmin(ruleKind, name, context))
     return rejected('INVALID_ARGUMENT', describeAdminLockout(ruleKind, name));
+  const removesBindings =
+    ruleKind === 'issuer' && context.state.version.current >= ISSUER_BINDINGS_VERSION;
+  if (mayLockOut && removesBindings && hasAllAdmins(name, context)) {
+    const text = `all identities with the admin role belong to the issuer ${name}: grant it to another identity first`;
+    return rejected('INVALID_ARGUMENT', text);
+  }
   rbac.remove(root, ruleKind, name);
-  // A later role or token with the same name must not inherit anything.
+  // A later role, token or issuer with the same name must not inherit anything.
+  if (removesBindings) removeIssuerBindings(name, context);
   if (ruleKind === 'role') revokeRole(name, context);
   if (ruleKind === 'token') removeTokenBindings(name, context);
   context.audit('access', `${subject} removed`, body);
@@ -78,6 +89,25 @@ function removeTokenBindings(name: string, { root, state }: ApplyContext): void 
   const identity = `${getTokenPrefix(root)}${name}`;
   for (const path of [ROOT, ...state.nodes.roots.map(({ path }) => path)])
     state.rbac.remove(path, 'holder', identity);
+}
+
+/** Removes the roles that any namespace has bound to the subjects and groups of an issuer. */
+function removeIssuerBindings(issuer: string, { state: { nodes, rbac } }: ApplyContext): void {
+  for (const root of [ROOT, ...nodes.roots.map(({ path }) => path)])
+    for (const namedRule of rbac.rules(root))
+      if (isBindingOf(issuer, namedRule)) rbac.remove(root, 'holder', namedRule.name);
+}
+
+function isBindingOf(issuer: string, { name, rule }: NamedRule): boolean {
+  return rule.kind === 'holder' && findIssuerName(name) === issuer;
+}
+
+/** Whether the cluster would lose its last admin with the bindings of this issuer. */
+function hasAllAdmins(issuer: string, { state }: ApplyContext): boolean {
+  const admins = state.rbac
+    .rules(ROOT)
+    .filter(({ rule }) => 'roles' in rule && rule.roles.includes('admin'));
+  return admins.length > 0 && admins.every((admin) => isBindingOf(issuer, admin));
 }
 
 function getTokenPrefix(root: string): string {

@@ -12,6 +12,7 @@ import {
 } from '../../../../src/cli/commands/access.js';
 import { CAUSES } from '../../../../src/cli/errors.js';
 import { takeFirst } from '../../../../src/cli/paginated-listing.js';
+import { createProgram } from '../../../../src/cli/program.js';
 import type { Client } from '../../../../src/client/index.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { redact } from '../../../support/assertions/redact.js';
@@ -106,6 +107,46 @@ test('rotating a token keeps its roles and TTL, unless the command specifies new
   expect((await findTokenRule('job'))!.expiresAt).toBeGreaterThanOrEqual(rotatedAt + ttlMs);
   await createToken(client, { name: 'job', replace: true, role: ['caller'], ttl: 'forever' });
   expect(await findTokenRule('job')).toMatchObject({ roles: ['caller'], ttlMs: 0, expiresAt: 0 });
+});
+
+test('a rotation adds no role that the old secret would get too', async () => {
+  captureOutput();
+  await createToken(client, { name: 'reader', role: ['caller'] });
+  const widened = { name: 'reader', role: ['caller', 'operator'] };
+  await expect(createToken(client, { ...widened, replace: true })).rejects.toMatchObject({
+    message: mentioning('operator'),
+    hint: mentioning('--leaked', 'access grant'),
+  });
+  expect(await findTokenRule('reader')).toMatchObject({ roles: ['caller'] });
+  await createToken(client, { ...widened, leaked: true });
+  expect(await findTokenRule('reader')).toMatchObject({ roles: widened.role });
+});
+
+test.each([
+  ['all namespaces', '', ['default', 'a'], []],
+  ['all namespaces, without a role in the default one', '', ['a', 'b'], []],
+  ['the selected namespace', 'default', ['default', 'a'], ['a']],
+])('revoking an identity covers %s', async (title, selected, granted, remaining) => {
+  captureOutput();
+  const identity = `cert:${title.length}`;
+  const existing = (await client.admin.namespaces()).map(({ name }) => name);
+  for (const namespace of granted) {
+    if (namespace !== 'default' && !existing.includes(namespace))
+      await client.admin.createNamespace(namespace);
+    await using scoped = connect(harness.address, { namespace });
+    await scoped.admin.access.setRoles(identity, ['caller']);
+  }
+  vi.stubEnv('ROLLCALL_NAMESPACE', selected);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const args = ['access', 'revoke', identity, '--endpoints', harness.address];
+  const revoke = async () => (await createProgram(args)).parseAsync(args, { from: 'user' });
+  await revoke();
+  for (const namespace of granted) {
+    await using scoped = connect(harness.address, { namespace });
+    const hasRole = (await scoped.admin.access.rules()).some(({ name }) => name === identity);
+    expect(hasRole, namespace).toBe(remaining.some((it) => it === namespace));
+  }
+  await expect(revoke()).rejects.toMatchObject({ hint: CAUSES.unknownRule.hint });
 });
 
 test('creating a token without --service or --role is a usage error', async () => {

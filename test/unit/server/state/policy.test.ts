@@ -248,6 +248,49 @@ it("a client with a JWT has its roles only while the JWT's issuer is trusted", (
   expect(driver.executeAs(jwt, create('/y'))).toBe('DENIED');
 });
 
+describe('removing an issuer', () => {
+  const ISSUER: Rule = {
+    kind: 'issuer',
+    issuer: 'https://login.example.com',
+    audience: 'rollcall',
+    keys: '',
+    usernameClaim: '',
+    groupsClaim: '',
+    signInScopes: '',
+    signInPrompt: '',
+    keysRevision: 0,
+  };
+  const REMOVAL = { kind: 'removeRule', ruleKind: 'issuer', name: 'corp', ...AUDIT_INFO } as const;
+  const OWN = ['group:corp:team', 'jwt:corp:*', 'jwt:corp:ann'];
+  const OTHERS = ['jwt:corp*', 'jwt:corp2:ann'];
+
+  it.each([
+    [14, OTHERS],
+    [13, [...OWN, ...OTHERS].sort()],
+  ])('in cluster version %i leaves the bindings %j in each namespace', (version, remaining) => {
+    const driver = createEnforcingDriver({ corp: ISSUER });
+    driver.execute({ kind: 'raiseVersion', version });
+    driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
+    for (const name of [...OWN, ...OTHERS])
+      for (const options of [{}, { namespace: 'staging' }])
+        driver.execute(setRule(name, roleBinding('caller')), options);
+    driver.execute(REMOVAL);
+    for (const root of ['/', toNamespaceRoot('staging')]) {
+      const names = driver.tree.rbac.rules(root).map(({ name }) => name);
+      expect(names.filter((name) => name.includes('corp')).sort()).toEqual(remaining);
+    }
+  });
+
+  it('is rejected if all administrators sign in through it', () => {
+    const driver = createEnforcingDriver({ corp: ISSUER, 'group:corp:ops': roleBinding('admin') });
+    driver.execute({ kind: 'raiseVersion', version: 14 });
+    driver.execute({ kind: 'removeRule', ruleKind: 'holder', name: ROOT_USER, ...AUDIT_INFO });
+    expect(driver.executeAs('group:corp:ops', REMOVAL)).toBe('INVALID_ARGUMENT');
+    driver.execute(setRule(ROOT_USER, roleBinding('admin')));
+    expect(driver.executeAs('group:corp:ops', REMOVAL)).toBe('done');
+  });
+});
+
 describe('a client with only the register grant', () => {
   const ephemeral = (path: string) => create(path, { nodeKind: 'ephemeral', data: bytes('{}') });
   const container = (path: string) => create(path, { nodeKind: 'container' });
