@@ -16,7 +16,13 @@ import {
 } from '../model/rollout.js';
 import type { Split, Version } from '../model/split.js';
 import { NO_BASELINE } from './rollout-baseline.js';
-import { formatVersionTag, getNamedSide, getTagValue, isSameVersion } from './traffic-split.js';
+import {
+  formatVersionTag,
+  getNamedSide,
+  getTagValue,
+  isSameVersion,
+  type Side,
+} from './traffic-split.js';
 import {
   approve,
   hasActiveVersion,
@@ -126,6 +132,42 @@ export function listRollbackValues(
     (it) => getNamedSide(it, split) === undefined && canNameVersion(getTagValue(it, split.tag)),
   );
   return deployed ? [...split.oldValues, getTagValue(deployed, split.tag)] : split.oldValues;
+}
+
+interface RunningInstance extends VersionedInstance {
+  readonly isHealthy: boolean;
+  /** Since when it has run its version, in Unix milliseconds. */
+  readonly startedAt: number;
+}
+
+/**
+ * Returns the split of the release state. After a rollback, it also names the versions that have
+ * been deployed since as old ones, or a hotfix would end the split and release the servers that have
+ * just failed. That lasts only while one of those is registered, because their version may have been
+ * repaired and deployed again. A service that requires rollouts gives later versions no traffic.
+ */
+export function withHotfixVersions(
+  { split, rollout, approved }: ReleaseStatus,
+  instances: readonly RunningInstance[],
+): Split | undefined {
+  if (split === undefined || rollout?.state !== 'rolled_back') return split;
+  const onSide = (side: Side | undefined) =>
+    instances.filter((it) => getNamedSide(it, split) === side);
+  const toValues = (list: readonly RunningInstance[]) =>
+    list.map((it) => getTagValue(it, split.tag));
+  const isRolledBack = ({ startedAt }: RunningInstance) => startedAt <= rollout.since;
+  const [oldInstances, newInstances] = [onSide('old'), onSide('new')];
+  const original = rollout.split.oldValues;
+  if (approved !== undefined || !newInstances.some(isRolledBack))
+    return { ...split, oldValues: original };
+  const hotfixes = onSide(undefined).filter(({ isHealthy }) => isHealthy);
+  // The first server of a later version must not take all traffic from redeployed ones.
+  const isRedeployed =
+    !newInstances.every(isRolledBack) && !oldInstances.some((it) => it.isHealthy);
+  if (hotfixes.length === 0 || isRedeployed) return split;
+  const oldValues = [...new Set([...original, ...toValues(oldInstances), ...toValues(hotfixes)])];
+  const bytes = UTF8_ENCODER.encode(JSON.stringify([split.tag, split.value, oldValues])).length;
+  return bytes <= SPLIT_VERSIONS_BYTES_MAX ? { ...split, oldValues } : split;
 }
 
 /**

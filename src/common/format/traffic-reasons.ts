@@ -56,7 +56,7 @@ const TEXT_BY_REASON: Readonly<Record<TrafficReason, (subject: Subject) => Text>
   stale_copy: (it) => ['it is a stale copy', `${run(it, 'regions')} and repair the link`],
   standby_region: describeStandby,
   restored_not_needed: () => ['enough other instances have registered again', REGISTER_AGAIN],
-  idle_version: (it) => [describeInactiveCause(it, it.versions)!, suggestActivation(it)],
+  idle_version: (it) => [describeIdleCause(it), suggestActivation(it)],
   zero_weight: () => [
     'it has weight 0 while other instances have a weight',
     'register it with a weight above 0',
@@ -140,6 +140,14 @@ function describeStandby(subject: Subject): Text {
     ];
   }
   return [cause, `${run(subject, ...args)} to prefer its region`];
+}
+
+function describeIdleCause(subject: Subject): string {
+  const { versions, rollout } = subject;
+  const cause = describeInactiveCause(subject, versions)!;
+  const isRolledBack =
+    rollout?.state === 'rolled_back' && versions?.split && hasVersion(subject, versions.split);
+  return isRolledBack ? `${cause} since its rollback, so it is only a last resort` : cause;
 }
 
 /** A version can be idle because of the split, for lack of approval, or both. */

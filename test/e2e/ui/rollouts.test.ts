@@ -110,7 +110,9 @@ test('a failing canary is listed, compared with the old version, paused, resumed
     split: { weight: 0 },
   });
   expect(await panel.getByRole('button').allTextContents()).toEqual(['Set weight']);
-  await page.getByText('It receives no traffic, because the split gives version=8 0 %.').waitFor();
+  await page
+    .getByText('It receives no traffic, because the split gives version=8 0 % since its rollback')
+    .waitFor();
   await expectAccessible(page);
   expect(browserErrors).toEqual([]);
 });

@@ -1,11 +1,12 @@
 /** Tests how a canary that has more traffic than its weight is shown, and how it is repaired. */
 
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { decodeServiceNode } from '../../../src/common/codec/service-node.js';
 import { services } from '../../../src/common/rpc/service-definitions.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
-const { Catalog } = services;
+const { Catalog, Tree } = services;
 const REQUIRE = 'services set web --require-rollout version=7';
 const SPLIT = 'split web version=8 --weight';
 const START = 'rollout start web version=8 --steps 5,100 --detach';
@@ -85,7 +86,6 @@ test.each<[string, string[], number, number]>([
   ['a paused rollout', [START, 'rollout pause web'], 25, 0],
   ['a required rollout', [REQUIRE, START], 100, 0],
   ['a rollout whose hotfix is approved', [REQUIRE, START, REQUIRE.replace('7', HOTFIX)], 25, 0],
-  ['a rollback', [START, 'rollout undo web'], 25, 0],
   ['the rollback of a required rollout', [REQUIRE, START, 'rollout undo web'], 25, 0],
 ])('the commands that `status` prints repair %s', async (_, commands, before, after) => {
   await deployHotfixAfter(commands);
@@ -97,6 +97,46 @@ test.each<[string, string[], number, number]>([
   // The leader ends a split at some time after another version has been approved.
   expect([await readRoutedShare(), (await readSplit())?.share ?? 0]).toEqual([after, after]);
   expect(await rollcall('status')).not.toContain('instead of');
+});
+
+describe('after a rollback and a hotfix', () => {
+  const untilShare = (share: number) =>
+    harness.advanceUntil(async () => (await readRoutedShare()) === share);
+  const readOldValues = async () =>
+    decodeServiceNode((await harness.call(Tree.Get, { path: '/services/web' })).node!.data).release
+      .split!.oldValues;
+  /** The leader reconciles each service once per second. */
+  const awaitLeader = () => harness.time.advance(3_000);
+
+  beforeEach(async () => {
+    await deployHotfixAfter([START, 'rollout undo web']);
+    await untilShare(0);
+  });
+
+  test('the servers that were rolled back get no traffic, also after the next hotfix', async () => {
+    expect(await rollcall('why web/b')).toMatch(/no traffic.*rollback.*last resort/);
+    await deploy('a', '7.2');
+    await untilShare(0);
+    expect(await readOldValues()).toEqual(['7', '7.2']);
+  });
+
+  test('they serve while no other version is available', async () => {
+    await rollcall('deregister web/a');
+    expect(await readRoutedShare()).toBe(100);
+  });
+
+  test('they get traffic once they have registered anew', async () => {
+    await rollcall('deregister web/b');
+    await deploy('b', '8');
+    await untilShare(25);
+  });
+
+  test('a later version does not take all traffic from a version that was deployed again', async () => {
+    await deploy('a', '8');
+    await deploy('c', '9');
+    await awaitLeader();
+    expect(await readRoutedShare()).toBe(33);
+  });
 });
 
 test('a rollout that was undone for a hotfix starts again with its weight', async () => {

@@ -92,7 +92,7 @@ test('the commands show idle instances, and when they receive traffic', async ()
   `);
   expect(await rollcall('why web')).toMatchInlineSnapshot(`
     "1 of 3 instances of web receives traffic.
-    web/b receives no traffic, because the split gives version=8 0 %.
+    web/b receives no traffic, because the split gives version=8 0 % since its rollback, so it is only a last resort.
       To change that, run \`rollcall rollout start web version=8\`.
     web/c receives no traffic, because the service requires a rollout (approved: version=7).
       To change that, run \`rollcall rollout start web version=9\`.

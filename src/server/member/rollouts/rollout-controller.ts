@@ -168,7 +168,7 @@ export class RolloutController {
     const { name, revision, release } = service;
     if (leader.proposed.get(service) === revision) return;
     const hasEnded = service.hasSplitEnded(nowMs - this.#deps.splitExpiryMs);
-    const split = hasEnded ? undefined : release.split;
+    const split = hasEnded ? undefined : service.getSplit();
     const maintained = { ...release, split, shortage: service.findShortage() };
     const run = this.#getRun(leader, service, nowMs);
     const next =

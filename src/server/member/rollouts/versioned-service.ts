@@ -5,12 +5,21 @@
  * inherits the earlier failures from the counts that the leader keeps in the rollout's record.
  */
 
-import { getFinishedSplit, isRollbackTarget } from '../../../common/catalog/rollout.js';
+import {
+  getFinishedSplit,
+  isRollbackTarget,
+  withHotfixVersions,
+} from '../../../common/catalog/rollout.js';
 import type { VersionCounts } from '../../../common/catalog/rollout-step.js';
 import { isStandby, type Routable, route } from '../../../common/catalog/routing.js';
 import { toRoutable } from '../../../common/catalog/service-counts.js';
 import { DEPARTURE_WINDOW_MS } from '../../../common/catalog/service-health.js';
-import { getNamedSide, hasVersion, type Side } from '../../../common/catalog/traffic-split.js';
+import {
+  getNamedSide,
+  getTagValue,
+  hasVersion,
+  type Side,
+} from '../../../common/catalog/traffic-split.js';
 import {
   getPool,
   getVersionPolicy,
@@ -41,6 +50,8 @@ interface ObservedInstance extends Routable {
   readonly condition: 'healthy' | 'starting' | 'failing' | 'excused';
   readonly owner: SessionId;
   readonly isStandby: boolean;
+  /** Since when it has run its version, in Unix milliseconds. */
+  readonly startedAt: number;
   /** When it last failed or recovered from a failure. A first start is not a recovery. */
   failedAtMs: number;
   /** When it joined its version, if that was during the rollout. */
@@ -117,7 +128,7 @@ export class VersionedService {
     if (rollout?.state === 'paused') this.pausedRevision = revision;
     this.#census = undefined;
     const [previous, split] = [this.#finishedSplit, getFinishedSplit(release)];
-    if (!previous || !split || getStageKey(previous) !== getStageKey(split)) this.#usedAtMs.clear();
+    if (!previous || !split || toSplitKey(previous) !== toSplitKey(split)) this.#usedAtMs.clear();
     this.#finishedSplit = split;
   }
 
@@ -149,6 +160,7 @@ export class VersionedService {
       condition: classify(decoded),
       owner: node.stat.owner,
       isStandby: isStandby(decoded),
+      startedAt: this.#getStartTime(decoded, node),
       failedAtMs: NEVER,
       joinedAtMs: nowMs,
     };
@@ -184,6 +196,15 @@ export class VersionedService {
     return [...this.#instances.values()].filter(
       (it) => it.condition === 'healthy' && isRollbackTarget(it, this.release, rollout),
     );
+  }
+
+  /** Returns the split that should be in force, if it has not ended. */
+  getSplit(): Split | undefined {
+    if (this.release.rollout?.state !== 'rolled_back') return this.release.split;
+    const instances = [...this.#instances.values()].map(({ id, tags, startedAt, condition }) => {
+      return { id, tags, startedAt, isHealthy: condition === 'healthy' };
+    });
+    return withHotfixVersions(this.release, instances);
   }
 
   /** Counts one version of the rollout. A failure since `sinceMs` makes an instance unhealthy. */
@@ -240,6 +261,14 @@ export class VersionedService {
   summarize(): VersionSummary | undefined {
     const { summary } = this.#getCensus();
     return summary.split || summary.idle > 0 || summary.unapproved.length > 0 ? summary : undefined;
+  }
+
+  /** A process keeps its registration time when it returns from a timeout or a restore. */
+  #getStartTime(instance: Instance, { stat }: TreeNode): number {
+    const [previous, tag] = [this.#instances.get(instance.id), this.release.split?.tag];
+    if (previous && tag !== undefined && getTagValue(previous, tag) !== getTagValue(instance, tag))
+      return stat.modifyTime;
+    return Math.max(previous?.startedAt ?? 0, instance.registeredAt || stat.createTime);
   }
 
   #listCounted(side: Side): ObservedInstance[] {
@@ -301,6 +330,10 @@ function takeCensus(instances: readonly ObservedInstance[], release: Release): C
       approved?.tag === split.tag &&
       healthy.some((it) => hasVersion(it, approved) && getSide(it) !== getWinningSide(split)),
   };
+}
+
+function toSplitKey(split: Split): string {
+  return JSON.stringify([getStageKey(split), split.oldValues]);
 }
 
 /** An instance with weight 0 receives traffic only if all have weight 0. */
