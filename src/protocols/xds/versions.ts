@@ -3,10 +3,9 @@
  * version when it reconnects, so that a server that is behind does not send it an older list.
  */
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
-import { route } from '../../common/catalog/routing.js';
+import { type Routable, route } from '../../common/catalog/routing.js';
 import { isLaterEpoch, parseEpochToken } from '../../common/model/cluster-epoch.js';
 import { parseRevisionText } from '../../common/model/id-types.js';
-import { hasReason } from '../../common/model/instance-status.js';
 import { RESTORED_SESSION_MS } from '../../common/model/limits.js';
 import { CATCH_UP_MS } from './limits.js';
 
@@ -53,7 +52,12 @@ export function mayReplace(
   if (!isAtLeast(state, clientVersion, waitedMs >= CATCH_UP_MS)) return false;
   if (!isAssignment || isSettled(state, clientVersion, epochAgeMs)) return true;
   const { endpoints } = route(state.instances);
-  return endpoints.length > 0 && !endpoints.some((it) => hasReason(it, 'restored'));
+  return endpoints.length > 0 && !endpoints.some(mayBeFromBackup);
+}
+
+/** A copy does not show whether its own region has restored it. */
+function mayBeFromBackup({ reasons = [] }: Routable): boolean {
+  return reasons.some((it) => it === 'restored' || it === 'stale_copy' || it === 'remote_suspect');
 }
 
 /**

@@ -296,6 +296,20 @@ test('the files own other roles, the order of fallback regions, and superseded i
   expect(await run('events audit')).toMatch(/deregister +db\/a/);
 });
 
+test('a drained instance is not renamed until its drain ends, because its server would get traffic', async () => {
+  const { apply, run, client } = await setUp();
+  const toFiles = (id: string) => toYaml(instance(`web/${id}`), instance('web/other', { port: 2 }));
+  const list = async () =>
+    (await client.instances('web')).instances.map(({ id, state }) => `${id} ${state}`).sort();
+  await apply(toFiles('old'));
+  await client.admin.drain('web', 'old');
+  expect(await apply(toFiles('new'), '--prune')).toContain('rollcall undrain web/old');
+  expect(await list()).toEqual(['old DRAINING', 'other UP']);
+  await run('undrain web/old');
+  await apply(toFiles('new'), '--prune');
+  expect(await list()).toEqual(['new UP', 'other UP']);
+});
+
 test('a primary is created beside those that the files name, but not beside a successor', async () => {
   const { apply, listRoles } = await setUpSite();
   const added = instance('db/c', { tags: PRIMARY });

@@ -1,5 +1,5 @@
 /**
- * Decides what the files do not own: the state that a failover, an evacuation, a block or a key
+ * Decides what the files do not own: the state that a failover, an evacuation, a block, a drain or a key
  * rotation changes in the cluster. A file holds at most a copy of it, which may be outdated. Each
  * function returns the reason if it leaves a difference. Pure.
  */
@@ -16,6 +16,7 @@ import { describeAuthor } from '../../instance-actions.js';
 import {
   fromInstance,
   getResourceKey,
+  getServiceKey,
   type Resource,
   type ResourceOf,
   type ResourcesByKey,
@@ -133,6 +134,9 @@ export function findCreateConflict(
   const block = service.overrides.find((it) => it.id === id && it.action === 'block');
   if (block !== undefined)
     return `not created, because its ID is blocked by ${describeAuthor(block)}; remove it from the files, or use \`rollcall undrain\``;
+  const drained = service.instances.find((it) => escapesDrain(resource, it, service, declared));
+  if (drained !== undefined)
+    return `not created, because ${drained.id} at its address and port is drained; ${suggestUndrain(drained)}`;
   if (!hasPrimaryTag(resource.tags)) return undefined;
   const hint = 'update the files, or register it with `rollcall register --static`';
   if (service.departures.findLast((it) => it.id === id)?.reason === 'deregistered')
@@ -152,4 +156,46 @@ export function findDeleteConflict(
   const { id } = toInstanceFields(resource);
   if (!instances.some((it) => it.id === id && isClaimant(it))) return undefined;
   return 'not deleted, because it has the primary tag; add it to the files, or use `rollcall deregister`';
+}
+
+/** Without the instance, the next run could not tell that its new name is that of a drained server. */
+export function findRenameConflict(
+  resource: ResourceOf<'Instance'>,
+  service: ServiceState,
+  declared: ResourcesByKey,
+): string | undefined {
+  const { id } = toInstanceFields(resource);
+  const instance = service.instances.find((it) => it.id === id);
+  if (instance?.override === undefined) return undefined;
+  const isRenamed = [...declared.values()].some(
+    (item) =>
+      item.kind === 'Instance' &&
+      getServiceKey(item) === getServiceKey(resource) &&
+      escapesDrain(item, instance, service, declared),
+  );
+  return isRenamed
+    ? `not deleted, because it is drained and the files rename it; ${suggestUndrain(instance)}`
+    : undefined;
+}
+
+/** Returns whether the resource is a new, undrained name for the server of a drained instance. */
+function escapesDrain(
+  resource: ResourceOf<'Instance'>,
+  instance: Instance,
+  { instances, overrides }: ServiceState,
+  declared: ResourcesByKey,
+): boolean {
+  if (instance.address !== resource.address || instance.port !== resource.port) return false;
+  const isDrained = (id: string) => overrides.some((it) => it.id === id && it.action === 'drain');
+  const { id } = toInstanceFields(resource);
+  return (
+    isDrained(instance.id) &&
+    !isDrained(id) &&
+    !instances.some((it) => it.id === id) &&
+    !declared.has(getResourceKey(fromInstance(resource.namespace, instance)))
+  );
+}
+
+function suggestUndrain({ service, id }: Instance): string {
+  return `run \`rollcall undrain ${service}/${id}\` once its server may get traffic`;
 }

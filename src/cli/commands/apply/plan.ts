@@ -16,6 +16,7 @@ import { type Declaration, invalidFile } from './files.js';
 import {
   findCreateConflict,
   findDeleteConflict,
+  findRenameConflict,
   mergeLiveFields,
   type ServiceState,
 } from './ownership.js';
@@ -106,7 +107,7 @@ export function planChanges(
     if (!isInCatalog(resource) && !hasNamespace(result, resource.namespace, state.scope)) continue;
     if (resource.kind === 'Role') checkRoleUnused(resource, current, state);
     if (resource.kind === 'Namespace') checkNamespaceUnused(resource.name, steps, state);
-    steps.push(...planDelete(resource, state));
+    steps.push(...planDelete(resource, desired, state));
   }
   const changes = steps.filter((it) => 'action' in it).sort((a, b) => getPhase(a) - getPhase(b));
   checkLockout(changes, state);
@@ -141,15 +142,18 @@ function planUpdate(declared: Resource, previous: Resource, state: ClusterState)
   return [...steps, { action: 'update', resource, previous }];
 }
 
-function planDelete(resource: Resource, state: PlanState): Step[] {
+function planDelete(resource: Resource, desired: ResourcesByKey, state: PlanState): Step[] {
   if (resource.kind === 'Service') {
     const steps = planUpdate(fromSettings(resource, NO_SETTINGS), resource, state);
     if (steps.some((step) => 'reason' in step)) return steps;
   }
-  const reason =
-    resource.kind === 'Instance' &&
-    findDeleteConflict(resource, state.services.get(getServiceKey(resource))!.instances);
-  if (reason) return [{ resource, reason }];
+  if (resource.kind === 'Instance') {
+    const service = state.services.get(getServiceKey(resource))!;
+    const reason =
+      findDeleteConflict(resource, service.instances) ??
+      findRenameConflict(resource, service, desired);
+    if (reason) return [{ resource, reason }];
+  }
   const dependents = resource.kind === 'Namespace' ? listDependents(resource.name, state) : [];
   return [{ action: 'delete', resource, previous: resource, dependents }];
 }

@@ -200,12 +200,16 @@ function storeImport(row: ImportRow, context: ApplyContext): void {
   state.regions.imports.set({ ...row, revision, copies: nodes.length });
 }
 
-/** Marks the copies of a restored state as stale. `backupTime` is in Unix milliseconds. */
+/**
+ * Marks the copies of a restored state as stale. They lose their cluster epoch, or they would be
+ * taken for newer than a remote restore. `backupTime` is in Unix milliseconds.
+ */
 export function distrustCopies(context: ApplyContext, backupTime: number): void {
   const error = 'the copies were restored from a backup';
   for (const row of context.state.regions.imports.all()) {
     const unconfirmedSince = row.unconfirmedSince || backupTime;
-    if (row.state === 'current')
-      storeImport({ ...row, state: 'stale', unconfirmedSince, error }, context);
+    const status =
+      row.state === 'current' && ({ state: 'stale', unconfirmedSince, error } as const);
+    storeImport({ ...row, ...status, clusterEpoch: '' }, context);
   }
 }

@@ -237,6 +237,19 @@ test.for([
   expect((await client.nextAssignment()).ids).toEqual(ids);
 });
 
+test.for(['stale_copy', 'remote_suspect'] as const)(
+  'after a restore, a client keeps its list instead of an unconfirmed copy (%s)',
+  async (reason) => {
+    const { backend, open } = await setUp();
+    const state = toRestoredState(['gone'], []);
+    const instances = state.instances.map(
+      (each): Instance => ({ ...each, reasons: [reason], suspect: true }),
+    );
+    backend.set('web', { ...state, instances });
+    await expectNoUpdate(open().request('assignment', ['web'], { versionInfo: 'c.1:5' }));
+  },
+);
+
 test('a client that returns a minute after a restore does not wait for another', async () => {
   const { backend, open } = await setUp();
   backend.epochAgeMs = RESTORED_SESSION_MS;

@@ -89,6 +89,17 @@ test('after a restore of west, the newer copies stay for a minute, also under a 
   await poll(read).toEqual(['@west:w2 false', '@west:w3 false']);
 });
 
+test('after a restore of both regions, the copies from the local backup do not stay', async () => {
+  const { east, west } = await startPair([], ['stopped']);
+  await east.saveBackup();
+  await west.remove('web', 'stopped');
+  await west.add('web', 'live');
+  await west.saveBackup();
+  await west.restore();
+  await east.restore();
+  await poll(() => east.list('west')).toEqual(['@west:live']);
+});
+
 test('a rebuilt west is accepted only when it is added again', async () => {
   const { east, west } = await startPair();
   await west.stop();
