@@ -24,6 +24,7 @@ const VERSION_FEATURES: readonly string[] = [
   'everything up to the first release',
   "a service's token covers /groups/NAME, and Consul's keys below service/NAME and locks/NAME; " +
     'a Consul registration outlasts the expiry of its token; ' +
+    'removing an issuer removes its role bindings; ' +
     'a drain that leaves only a canary needs --force; ' +
     'a restored instance has its own timeout; ' +
     'a former primary stays superseded without a record; ' +
