@@ -7,6 +7,8 @@ import { getRecentChanges } from '../../../src/protocols/eureka/recent-changes.j
 import type { CompatDeps } from '../../../src/protocols/http-common/compat-api.js';
 import { instance } from '../../support/builders/instance.js';
 
+const members = () => [];
+
 test.each([
   ['a known', ['open', 'hidden']],
   ['a new', ['open']],
@@ -30,7 +32,11 @@ test.each([
     onSlice();
     return 0;
   };
-  const deps = { service: { access }, catalogCache: { readAll }, time: { ...systemTime, nowMs } };
+  const deps = {
+    service: { access, members },
+    catalogCache: { readAll },
+    time: { ...systemTime, nowMs },
+  };
   const changes = getRecentChanges(deps as unknown as CompatDeps);
   await changes.refresh();
   ids = ['open', 'hidden'];
@@ -50,7 +56,11 @@ test("a token of another namespace does not get the changes of the listener's", 
     versionPolicies: new Map(),
   });
   const time = { ...systemTime, nowMs: () => nowMs };
-  const deps = { service: { access: { allows: () => true } }, catalogCache: { readAll }, time };
+  const deps = {
+    service: { access: { allows: () => true }, members },
+    catalogCache: { readAll },
+    time,
+  };
   const changes = getRecentChanges(deps as unknown as CompatDeps);
   await changes.refresh();
   [nowMs, instances] = [600_000, []];
@@ -74,7 +84,11 @@ test('large removed instances are dropped at the memory budget, and the delta sa
     versionPolicies: new Map(),
   });
   const time = { ...systemTime, nowMs: () => nowMs };
-  const deps = { service: { access: { allows: () => true } }, catalogCache: { readAll }, time };
+  const deps = {
+    service: { access: { allows: () => true }, members },
+    catalogCache: { readAll },
+    time,
+  };
   const changes = getRecentChanges(deps as unknown as CompatDeps);
   await changes.refresh();
   [nowMs, instances] = [600_000, []];

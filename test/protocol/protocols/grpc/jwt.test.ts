@@ -87,5 +87,9 @@ test('streams authenticated with a JWT end when its issuer is no longer trusted'
     code: status.UNAUTHENTICATED,
   });
   await trustIssuer();
+  await expect(harness.call(services.Cluster.Status, {}, headers)).rejects.toMatchObject({
+    code: status.PERMISSION_DENIED,
+  });
+  await setRule({ kind: 'holder', name: 'jwt:corp:*', roles: ['operator'] });
   await harness.call(services.Cluster.Status, {}, headers);
 });
