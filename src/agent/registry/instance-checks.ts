@@ -10,6 +10,8 @@ import type { CommandProbe } from './service-definition.js';
 
 export interface InstanceChecksDeps extends Pick<RegistryDeps, 'loadCheck' | 'checkTimers'> {
   readonly time: Pick<Time, 'after' | 'nowMs'>;
+  /** Whether the stored results continue a registration. Otherwise each probe's first result decides. */
+  readonly isContinued: boolean;
   /** Records a result, unless `isCurrent` returns false by the time of the change. */
   onResult(checkId: string, result: CheckResult, isCurrent: () => boolean): Promise<void>;
   /** Returns whether the cluster serves the instance as a suspect, which defers its deregistration. */
@@ -107,6 +109,7 @@ export class InstanceChecks {
     const { id } = running.current;
     const { signal } = running.controller;
     const recheckRevision = this.#recheckRevision!;
+    let hasResult = this.#deps.isContinued || running.streak !== undefined;
     const streak = running.streak ?? new ResultStreak(probe);
     running.streak = streak;
     let couldRun = true;
@@ -115,10 +118,12 @@ export class InstanceChecks {
         const check = await this.#deps.loadCheck(probe);
         const result = await runCheck(check, probe.timeoutMs, signal, this.#deps.checkTimers);
         couldRun = true;
-        // One result confirms or ends a good status that no run has shown since the last recheck.
+        // One result confirms or ends a good status from before the registration or the last recheck.
         const { current } = running;
         const isUnconfirmed =
-          current.status !== 'critical' && current.recheckRevision !== recheckRevision;
+          current.status !== 'critical' &&
+          (!hasResult || current.recheckRevision !== recheckRevision);
+        hasResult = true;
         if (streak.record(result) || isUnconfirmed)
           await this.#deps.onResult(id, { ...result, recheckRevision }, () => !signal.aborted);
       } catch (error) {

@@ -39,6 +39,8 @@ export interface InstanceTableDeps {
   /** Holds the reason while the host is in maintenance mode. */
   readonly hostFiles: StateFiles<string>;
   readonly bootId: string;
+  /** True if the sessions of the previous run have probably kept its instances registered. */
+  readonly isContinued: boolean;
 }
 
 export interface Entry {
@@ -219,6 +221,7 @@ export class InstanceTable {
     const { service, id } = record.spec;
     const checks = new InstanceChecks({
       time,
+      isContinued: this.#deps.isContinued,
       loadCheck: (probe) => this.#loadCheck(probe, entry),
       checkTimers,
       onResult: (checkId, result, isCurrent) =>

@@ -73,9 +73,11 @@ export async function startRegistry(
   const { records, isResumed } = await loadRecords(context, instanceFiles, bootId);
   const [hostMaintenance] = await hostFiles.load();
   const agentId = await loadAgentId(context, idFiles);
-  const sessions = new Sessions(context, sessionFiles, await sessionFiles.load(), agentId);
+  const storedSessions = await sessionFiles.load();
+  const sessions = new Sessions(context, sessionFiles, storedSessions, agentId);
   const deps = { context, sessions, metrics, instanceFiles, hostFiles, bootId };
-  const table = new InstanceTable(deps, hostMaintenance);
+  const isContinued = isResumed && storedSessions.length > 0;
+  const table = new InstanceTable({ ...deps, isContinued }, hostMaintenance);
   createGauges(context.metrics, () => table.entries);
   for (const record of records.filter((record) => !isFromServiceFile(record))) {
     const error = restore(record, table, context);

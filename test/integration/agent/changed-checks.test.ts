@@ -131,3 +131,11 @@ test('the checks of a new host start as critical', async () => {
   await agent.start(inJson([], ['/a']), SETTINGS);
   expect(await readState()).toBe('DOWN');
 });
+
+test('after a leave, the first probe ends a passing status of the previous run', async () => {
+  await startHealthy(inYaml(['/a']));
+  await agent.registry.leave();
+  await agent.start(inYaml(['/a']), SETTINGS);
+  await respond('/a', 503);
+  await poll(readState).toBe('DOWN');
+});
