@@ -7,7 +7,8 @@ import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mea
 import { LOCAL_ONLY } from '../../common/model/regions.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
-import { runDrainProcedure, selectHost, selectInstances } from '../drain-procedure.js';
+import { DrainProcedure } from '../drain-procedure.js';
+import { selectHost, selectInstances } from '../drain-selection.js';
 import { Failure, UsageError } from '../errors.js';
 import { warnAboutDubboProviders } from '../hints/dubbo-providers.js';
 import { type DrainFlags, drainHost, undrainHost } from '../host-drain.js';
@@ -31,14 +32,17 @@ import {
 import { printText } from '../output.js';
 
 const WAIT_MS_DEFAULT = 300_000;
+/** Many servers exit at SIGTERM without finishing their requests. */
+const DELAY_MS_DEFAULT = 5_000;
 
 const HELP = `
-With -- COMMAND: drains, waits until the callers know, runs COMMAND, undrains, and returns when the instances are
-UP again. COMMAND must return only after the old server has stopped, as \`systemctl restart\` does. If it fails, the
-drain stays, and this command exits with its code. If an instance is not UP within --wait, the exit code is 124.`;
+With -- COMMAND: drains, waits until the callers know and for --delay, runs COMMAND, undrains, and returns when the
+instances are UP again. COMMAND must return only after the old server has stopped, as \`systemctl restart\` does.
+If it fails, the drain stays, and this command exits with its code. If an instance is not UP within --wait, the
+exit code is 124.`;
 
 type HostOptions = Flags & { readonly host?: string };
-type DrainOptions = HostOptions & DrainFlags & { readonly wait: number };
+type DrainOptions = HostOptions & DrainFlags & { readonly wait: number; readonly delay: number };
 
 export function addDrain(program: Command): void {
   const command = program.child('drain', 'mark instances as DRAINING: callers stop using them');
@@ -65,13 +69,15 @@ export function addDrain(program: Command): void {
     )
     .option('--force', "drain a service's last capacity or an unknown host, or replace a drain")
     .dryRun()
+    .duration('--delay <duration>', 'time for active requests before COMMAND', DELAY_MS_DEFAULT)
     .duration('--wait <duration>', 'time for the instances to be UP after COMMAND', WAIT_MS_DEFAULT)
     .quickAction((client, names: readonly InstanceName[], options: DrainOptions) => {
       checkSelection(names, options);
       const commandLine = getCommandLine(command);
       if (commandLine !== undefined) return drainAndRun(client, { names, commandLine }, options);
-      if (command.getOptionValueSource('wait') === 'cli')
-        throw new UsageError('--wait needs a COMMAND', 'add one after --, or omit --wait');
+      for (const name of ['wait', 'delay'])
+        if (command.getOptionValueSource(name) === 'cli')
+          throw new UsageError(`--${name} needs a COMMAND`, `add one after --, or omit --${name}`);
       checkReason(options);
       if (options.host !== undefined) return drainHost(client, options.host, options);
       return drainInstances(client, names, options);
@@ -116,16 +122,17 @@ async function drainAndRun(
     );
   // Every reader of the service sees the reason, and the arguments may contain secrets.
   const reason = options.reason || `running ${basename(commandLine[0])}`;
-  const { host, force = false, dryRun = false, wait: waitMs } = options;
+  const { host, force = false, dryRun = false, wait: waitMs, delay: delayMs } = options;
   const selection = host === undefined ? selectInstances(client, names) : selectHost(client, host);
-  const drain = async (): Promise<void> => {
+  const drain = async (reason: string): Promise<void> => {
     if (host !== undefined) return drainHost(client, host, { ...options, reason });
     await drainInstances(client, names, { ...options, reason });
     if (dryRun) return;
     const impacts = await computeImpact(client, names);
     await waitUntilNotified(Math.max(...impacts.map(({ drainWaitMs }) => drainWaitMs)));
   };
-  await runDrainProcedure(selection, { commandLine, reason, force, dryRun, waitMs, drain });
+  const procedure = { commandLine, reason, force, dryRun, delayMs, waitMs, drain };
+  await new DrainProcedure(selection, procedure).run();
 }
 
 async function drainInstances(

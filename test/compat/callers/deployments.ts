@@ -57,7 +57,15 @@ export async function drainAround(
   restart: () => Promise<unknown>,
 ): Promise<void> {
   const command = ['sh', '-c', 'echo restart; read line'];
-  const line = [process.execPath, MAIN, 'drain', `${service}/${id}`, '--', ...command];
+  const line = [
+    process.execPath,
+    MAIN,
+    'drain',
+    `${service}/${id}`,
+    '--delay=1ms',
+    '--',
+    ...command,
+  ];
   const drain = network.exec('client', line, region);
   await drain.until(/^restart/, 0, 180_000);
   await restart();

@@ -19,7 +19,10 @@ describe.each(['web/a', '--host host1'])('`drain %s -- COMMAND`', (target) => {
     await expect.poll(() => cli.printed, WAIT).toContain('waiting: web/a is DOWN');
     await expect.poll(() => server.held.length, WAIT).toBe(1);
     expect(seen).toMatchObject({
-      instance: { state: 'DRAINING', override: { reason: expect.stringMatching(/^running \S+$/) } },
+      instance: {
+        state: 'DRAINING',
+        override: { reason: expect.stringMatching(/^running \S+, attempt \w+$/) },
+      },
       printed: expect.stringContaining('until all callers are notified'),
     });
     expect(hasReturned).toBe(false);
@@ -63,6 +66,62 @@ describe.each(['web/a', '--host host1'])('`drain %s -- COMMAND`', (target) => {
     await expect(run(`drain ${target} --`, ...command)).rejects.toThrow(/already drained.*disk/);
     expect([runCount, await readState()]).toEqual([0, 'DRAINING']);
   });
+
+  test('keeps a drain that another operator sets meanwhile', async () => {
+    const { server, read, register, run, command } = await setUp();
+    await register();
+    server.onCommand = () => run(`drain ${target} --reason disk`);
+    await expect(run(`drain ${target} --`, ...command)).rejects.toThrow(/drained by.*disk/);
+    expect(await read()).toMatchObject({ state: 'DRAINING', override: { reason: 'disk' } });
+  });
+
+  test('runs only one of two overlapping commands', async () => {
+    const { server, readState, register, run, command } = await setUp();
+    await register();
+    const restart = () => run(`drain ${target} --`, ...command);
+    let runCount = 0;
+    let late: unknown;
+    server.onCommand = async () => {
+      if (++runCount === 1) late = await restart().catch(String);
+    };
+    const results = await Promise.allSettled([restart(), restart()]);
+    expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+    expect([runCount, late, await readState()]).toEqual([
+      1,
+      expect.stringContaining('already drained'),
+      'UP',
+    ]);
+  });
+
+  test('undrains only when the instance has registered again, so that its checks are repeated', async () => {
+    const { client, server, port, readState, cli, run, command } = await setUp();
+    const checks = [{ id: 'ready', probe: '/' }];
+    const options = { id: 'a', host: 'host1', checks };
+    const register = () => client.register('web', { address: '127.0.0.1', port }, options);
+    const old = await register();
+    server.onCommand = () => old.close();
+    const done = run(`drain ${target} --`, ...command);
+    await expect.poll(() => cli.printed, WAIT).toContain('waiting: web');
+    expect(cli.printed).not.toContain('undrained');
+    await register();
+    await done;
+    expect(await readState()).toBe('UP');
+  });
+
+  test('fails every time while the instance is missing', async () => {
+    const { client, server, startAgent, register, run, command } = await setUp();
+    let agent!: Awaited<ReturnType<typeof startAgent>>;
+    await register(async () => (agent = await startAgent([])));
+    const restart = () => run(`drain ${target} --wait 500ms --`, ...command);
+    server.onCommand = async () => {
+      await agent.reload([]);
+      await expect
+        .poll(async () => (await client.instances('web')).instances, WAIT)
+        .toHaveLength(1);
+    };
+    await expect(restart()).rejects.toMatchObject({ code: 124 });
+    await expect(restart()).rejects.toThrow(/not registered|missing/);
+  });
 });
 
 test('`drain --host -- COMMAND` waits for an instance that returns under another ID', async () => {
@@ -95,6 +154,7 @@ test('`drain` rejects an incomplete or contradictory command line, and changes n
     'web/b --for 1m -- true',
     'web/b --host x -- true',
     'web/b --reason x --wait 1s',
+    'web/b --reason x --delay 1s',
   ])
     await expect(run(`drain --force ${line}`), line).rejects.toBeInstanceOf(UsageError);
   expect(await client.admin.overrides()).toEqual([]);

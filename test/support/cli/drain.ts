@@ -67,7 +67,8 @@ export async function setUp() {
   };
   const cli = { printed: '' };
   const run = async (line: string, ...commandLine: string[]) => {
-    const args = ['--endpoints', harness.address, ...line.split(' '), ...commandLine];
+    const words = line.replace(/ --( |$)/, ' --delay 1ms$&').split(' ');
+    const args = ['--endpoints', harness.address, ...words, ...commandLine];
     const write = (_: string, text: string) => {
       cli.printed += text;
     };
