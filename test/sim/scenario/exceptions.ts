@@ -18,6 +18,9 @@ import { NOTICE_MS, SETTLE_MS } from './truth/timing.js';
 import type { Truth } from './truth/truth.js';
 import { hasThirdVersion, type Rollout, type Versions } from './truth/versions.js';
 
+const BURST_MIN = 3;
+const BURST_WINDOW_MS = 60_000;
+
 /** Exception: no session or check can show that the server does not respond. */
 export function isFaultHidden(server: Server): boolean {
   const isPassing = getPeriod(server).condition === 'passing';
@@ -56,6 +59,18 @@ export function isServedAsRestored({ isRestored }: Server): boolean {
 /** Exception: the server has timed out, and is not among the suspects that are the last resort. */
 export function isUnservedSuspect(truth: Truth, server: Server): boolean {
   return !isSuspect(truth, server) || mayHaveHealthyInstance(truth, server.service);
+}
+
+/** Returns whether a suspect is served although another region has stale copies. */
+export function outranksStaleCopies(truth: Truth, server: Server): boolean {
+  const { servers, settings } = server.service;
+  if (isUnservedSuspect(truth, server)) return false;
+  if (settings.minimumHealthy > 0) return true;
+  const isSimultaneous = (other: Server) =>
+    Math.abs(getPeriod(other).sinceMs - getPeriod(server).sinceMs) <
+    BURST_WINDOW_MS / 2 - SETTLE_MS;
+  const burst = servers.filter((other) => isSuspect(truth, other) && isSimultaneous(other));
+  return burst.length >= BURST_MIN;
 }
 
 /** Exception: the server has registered in a new session, and has passed no check since. */

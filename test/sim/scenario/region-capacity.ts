@@ -2,7 +2,7 @@
  * Derives from the ground truth which regions may receive a service's traffic. A region's capacity
  * is a range, because the cluster may or may not have noticed a recent change.
  */
-import { hasNamesake, isUnservedSuspect, mayLookHealthy } from './exceptions.js';
+import { hasNamesake, mayLookHealthy, outranksStaleCopies } from './exceptions.js';
 import { isCandidate, isListed, isServing } from './invariants.js';
 import type { Region } from './scenario.js';
 import type { Server, Service } from './truth/servers.js';
@@ -85,6 +85,6 @@ export function listPossibleRegions(truth: Truth, service: Service): Region[] {
     }
   const isLastResort = (server: Server) =>
     isCandidate(truth, server) &&
-    (isListed(truth, server) || (truth.isSettled(service) && !isUnservedSuspect(truth, server)));
+    (isListed(truth, server) || (truth.isSettled(service) && outranksStaleCopies(truth, server)));
   return [...(service.servers.some(isLastResort) ? possible.add(truth.region) : failover.regions)];
 }
