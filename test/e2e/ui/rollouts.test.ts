@@ -25,8 +25,10 @@ function register(service: string, id: string, version: string) {
   return uiFixture().client.register(service, endpoint, { id, tags: { version } });
 }
 
-async function drain(name: string): Promise<void> {
-  expect(await uiFixture().processes.run('drain', name, '--reason', 'test')).toMatchObject({
+async function drain(name: string, ...flags: string[]): Promise<void> {
+  expect(
+    await uiFixture().processes.run('drain', name, '--reason', 'test', ...flags),
+  ).toMatchObject({
     code: 0,
   });
 }
@@ -149,7 +151,7 @@ test('a rollback must be forced if the old version is gone, even since the dialo
   const settings = await startCanary('ads');
   const { page } = await uiFixture().open('services/ads');
   await button(page, 'Roll back').click();
-  for (const id of ['host0', 'host1']) await drain(`ads/${id}`);
+  for (const id of ['host0', 'host1']) await drain(`ads/${id}`, '--force');
   await page.locator('.split').getByText('0 of 2 UP').waitFor();
   await submitDialog(page);
   await page.getByRole('alert').getByText('no instance of version=7 is healthy').waitFor();
