@@ -6,6 +6,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { applySpecDefaults } from '../../../common/catalog/registration-spec.js';
+import { validateProtocol } from '../../../common/codec/instance-address.js';
 import { asString, parseObject } from '../../../common/codec/untrusted-json.js';
 import {
   KUBERNETES_LIST_CHARACTERS_MAX,
@@ -284,18 +285,9 @@ export class EndpointSliceCache {
 
   /** `otherServices` have a healthy instance that is not from this mirror. */
   list(otherServices: ReadonlySet<string> = new Set()): SourceList {
-    const slices = [...this.#slices.values()];
-    const servicesWithIpv4 = new Set(
-      slices.filter(({ addressType }) => addressType === 'IPv4').map(({ service }) => service),
-    );
-    // A dual-stack pod is in one slice per address family. Use only the IPv4 slices of such a
-    // service.
-    const selectedSlices = slices.filter(
-      ({ service, addressType }) => addressType !== 'IPv6' || !servicesWithIpv4.has(service),
-    );
-    const { copied, unusable } = selectByPort(selectedSlices);
+    const { copied, unusable } = selectByPort([...this.#slices.values()]);
     const instancesByAddress = new Map<string, InstanceSpec>();
-    for (const instance of copied.flatMap(({ instances }) => instances)) {
+    for (const instance of selectAddressFamily(copied)) {
       const addressKey = `${instance.service} ${instance.address} ${instance.port}`;
       // Slices from different controllers can disagree about an endpoint. Prefer the one that
       // reports it as UP.
@@ -332,6 +324,20 @@ export class EndpointSliceCache {
         parseSlice(slice, this.#allNamespaces ? `${name}.${namespace}` : name),
       );
   }
+}
+
+/**
+ * Lists a dual-stack pod, which is in one slice per address family, only with its IPv4 address.
+ * Endpoints that name no pod cannot be matched, so those of one Service count as one pod.
+ */
+function selectAddressFamily(slices: readonly ParsedSlice[]): InstanceSpec[] {
+  const toPodKey = ({ service, id, address }: InstanceSpec): string =>
+    id === address ? service : `${service}/${id}`;
+  const ipv4Slices = slices.filter(({ addressType }) => addressType === 'IPv4');
+  const ipv4Pods = new Set(ipv4Slices.flatMap(({ instances }) => instances.map(toPodKey)));
+  return slices.flatMap(({ addressType, instances }) =>
+    addressType === 'IPv6' ? instances.filter((it) => !ipv4Pods.has(toPodKey(it))) : instances,
+  );
 }
 
 /** The instances of terminating pods that still serve, as in their preStop delay. */
@@ -451,11 +457,13 @@ function portNamePrefix(name: string): string {
 }
 
 function inferProtocol({ name, appProtocol }: Port): string | undefined {
-  const declaredProtocol = appProtocol?.replace('kubernetes.io/', '').toLowerCase();
+  const declaredProtocol = (appProtocol ?? '').replace(/^kubernetes\.io\//, '').toLowerCase();
   // h2c is HTTP/2 without TLS.
   if (declaredProtocol === 'h2c') return 'http';
+  // Not every value is a URL scheme: a vendor's protocol has a name such as example.com/mcp.
+  if (validateProtocol(declaredProtocol) === undefined) return declaredProtocol;
   const prefix = portNamePrefix(name ?? '');
-  return declaredProtocol || (PREFERRED_PROTOCOLS.includes(prefix) ? prefix : undefined);
+  return PREFERRED_PROTOCOLS.includes(prefix) ? prefix : undefined;
 }
 
 /** Converts labels to tags, omitting labels with a prefix (a slash), which belong to tools. */

@@ -177,6 +177,21 @@ test('a dual-stack pod is listed once with its IPv4 address, and an IPv6-only po
   expect(describeInstances(ipv6)).toBe('fd00::1:8080 UP');
 });
 
+test.each([
+  ['is empty', [], 'fd00::1:8080 UP'],
+  ['has other pods', [pod('web-1', '10.0.0.2')], 'fd00::1:8080 UP,10.0.0.2:8080 UP'],
+])('an IPv6-only pod is listed beside an IPv4 slice that %s', (_, endpoints, expected) => {
+  const ipv6 = slice('web-y', [pod('web-0', 'fd00::1')], { addressType: 'IPv6' });
+  expect(describeInstances(ipv6, slice('web-x', endpoints))).toBe(expected);
+});
+
+test('endpoints that name no pod are listed in one address family', () => {
+  const ipv6 = slice('web-y', [{ addresses: ['fd00::1'] }], { addressType: 'IPv6' });
+  expect(describeInstances(ipv6, slice('web-x', []))).toBe('fd00::1:8080 UP');
+  const ipv4 = slice('web-x', [{ addresses: ['10.0.0.1'] }]);
+  expect(describeInstances(ipv6, ipv4)).toBe('10.0.0.1:8080 UP');
+});
+
 test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
   ['one unnamed', [{ name: '', port: 80 }], { port: 80, protocol: 'http', ports: {} }],
   [
@@ -208,6 +223,12 @@ test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
   ],
   ['HTTP/2', [{ name: 'web', port: 80, appProtocol: 'kubernetes.io/h2c' }], { protocol: 'http' }],
   ['websockets', [{ name: 'a', port: 80, appProtocol: 'kubernetes.io/wss' }], { protocol: 'wss' }],
+  [
+    'a prefixed protocol',
+    [{ name: 'https', port: 80, appProtocol: 'example.com/mcp' }],
+    { protocol: 'https' },
+  ],
+  ['a protocol that is no scheme', [{ port: 80, appProtocol: '9pfs' }], { protocol: 'http' }],
 ])('derives port and protocol from an EndpointSlice with %s', (_, ports, expected) => {
   const { instances } = read(slice('web-x', [pod('web-0', '10.0.0.1')], { ports }));
   expect(instances).toMatchObject([expected]);
