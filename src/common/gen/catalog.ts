@@ -206,8 +206,9 @@ export interface Instance {
   readonly tags: Readonly<Record<string, string>>;
   readonly state: number;
   /**
-   * Sequence number among all instances that ever registered with the service. Instance lists are
-   * sorted by it.
+   * Position in the service's order of registration, by which instance lists are sorted. It starts
+   * again at 0 when the service was removed, as after a minute without instances and settings.
+   * `create_revision` never starts again.
    */
   readonly sequence: number;
   /** Revision of the instance's latest change. */

@@ -120,7 +120,10 @@ export interface Instance extends InstanceSpec, InstanceStatus {
   readonly cluster?: string;
   /** The region from which this copy was imported. Absent for a local instance. */
   readonly region?: string;
-  /** The instance's sequence number among all instances that ever registered with the service. */
+  /**
+   * Position in the service's order of registration. It starts again at 0 when the service was
+   * removed, as after a minute without instances and settings. `createRevision` never starts again.
+   */
   readonly sequence: number;
   /** Revision of the latest change. */
   readonly revision: Revision;

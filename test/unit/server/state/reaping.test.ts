@@ -59,6 +59,20 @@ describe('reapable nodes', () => {
     expect(reapablePaths(driver)).toEqual(['/services/never-used', '/services/web', '/work']);
   });
 
+  it("an instance's sequence starts again only after its service was reaped, and its revision never", () => {
+    const driver = new Driver();
+    const runOnce = () => {
+      const { stat } = driver.execute(register('job', 'a', { isStatic: true }));
+      driver.execute(remove('/services/job/a'));
+      return stat;
+    };
+    const stats = [runOnce(), runOnce()];
+    for (const reapable of [...driver.tree.reapables()]) driver.execute(reapCommand(reapable));
+    stats.push(runOnce());
+    expect(stats.map(({ sequence }) => sequence)).toEqual([0, 1, 0]);
+    expect(stats[2].createRevision).toBeGreaterThan(stats[1].createRevision);
+  });
+
   it('reaping a node emits a "deleted" event with the cause "reap"', () => {
     const driver = createEmptiedContainer('/c');
     const { applied, events } = driver.apply(reapCommand([...driver.tree.reapables()][0]!));
