@@ -37,6 +37,8 @@ const SERVICE_DATA = v.object({
   weights: v.optional(v.object({ Passing: v.number(), Warning: v.number() })),
   taggedAddresses: v.optional(recordOf(v.object({ Address: v.string(), Port: PORT }))),
   enableTagOverride: v.optional(v.boolean()),
+  /** The name of the default port, if the registration had `Ports`. */
+  defaultPort: v.optional(v.string()),
   /** Set if the registration had no `Address`, so the instance has the address of its node. */
   usesNodeAddress: v.optional(v.boolean()),
   /** The node as given to /v1/catalog/register, or as a mirror read it. Absent for the agent API. */
@@ -108,6 +110,31 @@ export function toInstanceTags(
 ): Record<string, string> {
   const pairs = tags.map((tag) => [tagName(tag), tag.slice(tagName(tag).length + 1)]);
   return { ...Object.fromEntries(pairs), ...meta };
+}
+
+/** An entry of a service's `Ports`. */
+export interface ConsulPort {
+  readonly Name: string;
+  readonly Port: number;
+  readonly Default: boolean;
+}
+
+/** Converts a service's `Port` and `Ports`. The default one of `Ports` is the instance's port. */
+export function fromConsulPorts(port: number, namedPorts: readonly ConsulPort[]) {
+  const main = namedPorts.find(({ Default }) => Default);
+  const ports = Object.fromEntries(namedPorts.map(({ Name, Port }) => [Name, Port]));
+  return { port: main?.Port ?? port, ports, defaultPort: main?.Name };
+}
+
+/** Returns the `Ports` of an instance that was registered with them. */
+export function toConsulPorts(instance: Instance): readonly ConsulPort[] | undefined {
+  const defaultPort = getConsulServiceData(instance)?.defaultPort;
+  if (defaultPort === undefined) return undefined;
+  return Object.entries(instance.ports).map(([Name, Port]) => ({
+    Name,
+    Port,
+    Default: Name === defaultPort,
+  }));
 }
 
 /** Spring Cloud marks an instance that serves HTTPS with `secure=true`, in `Meta` or as a tag. */

@@ -222,6 +222,8 @@ const listMembers: SelfHandler = async ({ query }, status) => {
   );
 };
 
+const toRevision = (version: string): string => `rollcall-${version}`;
+
 const getSelf: SelfHandler = async (_request, status) => {
   const { self, version, isLeader } = status;
   const [members, leader, regions] = await Promise.all([
@@ -229,7 +231,7 @@ const getSelf: SelfHandler = async (_request, status) => {
     status.getLeader(),
     status.listRegions(),
   ]);
-  const revision = `rollcall-${version}`;
+  const revision = toRevision(version);
   return jsonResponse({
     Config: {
       Datacenter: regions[0],
@@ -264,11 +266,15 @@ const getHost: SelfHandler = async (_request, { self }, time) =>
     Errors: null,
   });
 
+const getVersion: SelfHandler = async (_request, { version }) =>
+  jsonResponse({ SHA: toRevision(version), BuildDate: '', HumanVersion: CONSUL_VERSION, FIPS: '' });
+
 /** The GET endpoints that describe the responding process, by path. */
 export const SELF_HANDLERS: Readonly<Record<string, SelfHandler>> = {
   '/v1/agent/members': listMembers,
   '/v1/agent/self': getSelf,
   '/v1/agent/host': getHost,
+  '/v1/agent/version': getVersion,
 };
 
 function getMemberStatus(

@@ -7,7 +7,7 @@ import { parseIp } from '../../common/lib/net/address.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import type { Instance } from '../../common/model/instance.js';
 import { toOriginalId } from '../../common/model/regions.js';
-import { getConsulServiceData } from '../consul-common/metadata.js';
+import { getConsulServiceData, toConsulPorts } from '../consul-common/metadata.js';
 import { findNodeAddress, type ListedInstance, toNodeName } from '../consul-common/nodes.js';
 
 /**
@@ -115,6 +115,7 @@ export function toConsulService(instance: ListedInstance, nodeAddress: string) {
     Address: data?.usesNodeAddress && address === nodeAddress ? '' : address,
     ...(taggedAddresses !== undefined && { TaggedAddresses: taggedAddresses }),
     Port: instance.port,
+    Ports: toConsulPorts(instance),
     EnableTagOverride: data?.enableTagOverride ?? false,
     Weights: toConsulWeights(instance),
     CreateIndex: instance.createRevision,
@@ -139,6 +140,7 @@ export function toCatalogEntry(instance: ListedInstance, localRegion: string) {
     ServiceAddress: service.Address,
     ServiceTaggedAddresses: service.TaggedAddresses,
     ServicePort: service.Port,
+    ServicePorts: service.Ports,
     ServiceWeights: service.Weights,
     ServiceEnableTagOverride: service.EnableTagOverride,
     CreateIndex: service.CreateIndex,

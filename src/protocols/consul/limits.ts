@@ -15,7 +15,7 @@ export const CONSUL_CHECK_UPDATE_BYTES_MAX = 2 * 1024 * 1024;
 /** Maximum size of a value or a transaction in Consul's KV API. It is Consul's default. */
 export const CONSUL_KV_BODY_BYTES_MAX = 512 * 1024;
 /** Maximum number of operations in a Consul transaction, as in Consul. */
-export const CONSUL_TXN_OPERATIONS_MAX = 64;
+export const CONSUL_TXN_OPERATIONS_MAX = 128;
 /**
  * Maximum number of segments in a Consul key. Each is a node, and the paths of all of them must fit
  * into one transaction.

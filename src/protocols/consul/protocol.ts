@@ -2,7 +2,7 @@
 import { isForeignCredential } from '../../common/codec/api-token.js';
 import type { ErrorCode } from '../../common/model/errors.js';
 import { type CompatApi, createErrorMapper } from '../http-common/compat-api.js';
-import { toPrincipal } from './query-options.js';
+import { requireSupportedTenancy, toPrincipal } from './query-options.js';
 
 /**
  * HTTP status for each error code; all other codes map to 500. On any of these errors a Consul
@@ -29,6 +29,9 @@ export const CONSUL_PROTOCOL: Omit<CompatApi, 'routes' | 'startBackgroundTasks'>
     return token === '' ? headers.authorization : `Bearer ${token}`;
   },
   isForeignCredential,
-  getPrincipal: toPrincipal,
+  getPrincipal: (request) => {
+    requireSupportedTenancy(request);
+    return toPrincipal(request);
+  },
   toErrorResponse: createErrorMapper(HTTP_STATUS_BY_CODE),
 };

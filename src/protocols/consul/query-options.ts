@@ -34,9 +34,23 @@ export function toPrincipal({
   const namespace = query.get('ns') ?? '';
   const validationError = validateNamespaceName(namespace || DEFAULT_NAMESPACE);
   if (validationError !== undefined) throw invalidArgument(`ns: ${validationError}`);
+  return { identities, namespace };
+}
+
+/** Rejects a request for data that Rollcall does not have, so that it never gets other data. */
+export function requireSupportedTenancy({ query, headers }: CompatRequest): void {
   if (query.get('peer'))
     throw invalidArgument(`peer "${query.get('peer')}" is not supported by Rollcall: omit it`);
-  return { identities, namespace };
+  for (const partition of [query.get('partition'), headers['x-consul-partition']])
+    if (partition && partition !== 'default')
+      throw invalidArgument(
+        `partition "${partition}" is not supported by Rollcall: use a namespace instead`,
+      );
+  const namespace = headers['x-consul-namespace'];
+  if (namespace && namespace !== (query.get('ns') || DEFAULT_NAMESPACE))
+    throw invalidArgument(
+      `X-Consul-Namespace "${namespace}" is not supported by Rollcall: use the parameter ns`,
+    );
 }
 
 export interface WaitOptions {

@@ -10,6 +10,7 @@ import type { ManagedRegistration } from '../api/managed-instances.js';
 import {
   type ConsulServiceData,
   encodeConsulServiceData,
+  fromConsulPorts,
   fromConsulWeight,
   isSecure,
   toInstanceTags,
@@ -45,12 +46,29 @@ export const TENANCY_FIELDS = {
   Partition: v.optional(v.picklist(['', 'default'], 'must be "default": use a namespace instead')),
 };
 
+const NAMED_PORTS = v.pipe(
+  v.array(fields({ Name: TEXT, Port: integer(PORT_MAX), Default: FLAG }), 'must be an array'),
+  v.everyItem(
+    ({ Name, Port }) => Name.trim() !== '' && Port > 0,
+    'must each have a Name and a Port',
+  ),
+  v.check(
+    (ports) => new Set(ports.map(({ Name }) => Name)).size === ports.length,
+    'must have distinct names',
+  ),
+  v.check(
+    (ports) => ports.length === 0 || ports.filter(({ Default }) => Default).length === 1,
+    'must have exactly one Default',
+  ),
+);
+
 /** The fields that a service has in both APIs. */
 export const SERVICE_FIELDS = {
   ...TENANCY_FIELDS,
   ID: TEXT,
   Address: TEXT,
   Port: integer(PORT_MAX),
+  Ports: v.optional(NAMED_PORTS, []),
   Tags: list(STRING),
   Meta: dictionary(STRING),
   TaggedAddresses: dictionary(fields({ Address: TEXT, Port: integer(PORT_MAX) })),
@@ -122,6 +140,9 @@ function toParsedService(service: ServiceFields, machine: Machine, node: Node): 
     throw invalidArgument(`Invalid service address: clients cannot connect to ${service.Address}`);
   if (Weights?.Passing === 0)
     throw invalidArgument('Invalid Weights: Passing must be greater than 0');
+  const { port, ports, defaultPort } = fromConsulPorts(Port, service.Ports);
+  if (Port !== 0 && Port !== port)
+    throw invalidArgument(`Cannot set both Port and Ports: remove Port ${Port}`);
   const serviceId = service.ID || Name;
   const address = service.Address || machine.address;
   const tags = toInstanceTags(Tags, Meta);
@@ -129,7 +150,8 @@ function toParsedService(service: ServiceFields, machine: Machine, node: Node): 
     service: Name,
     id: toInstanceId({ serviceId, address }, machine),
     address,
-    port: Port,
+    port,
+    ports,
     protocol: isSecure(tags) ? 'https' : undefined,
     zone: Meta.zone,
     host: node?.name ?? findHost(address, machine),
@@ -146,6 +168,7 @@ function toParsedService(service: ServiceFields, machine: Machine, node: Node): 
     id: serviceId,
     tags: Tags,
     meta: Object.keys(Meta),
+    defaultPort,
     ...(Weights && { weights: { Passing: Weights.Passing, Warning: Weights.Warning } }),
     ...(Object.keys(TaggedAddresses).length > 0 && { taggedAddresses: TaggedAddresses }),
     ...(service.EnableTagOverride && { enableTagOverride: true }),

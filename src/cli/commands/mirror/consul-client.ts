@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { loadSecureContext } from '../../../client/core/secure-context.js';
 import { CONSUL_RESPONSE_CHARACTERS_MAX } from '../../../common/model/client-limits.js';
 import { fetchDirectly } from '../../../common/security/direct-fetch.js';
-import type { ConsulServiceData } from '../../../protocols/consul-common/metadata.js';
+import type { ConsulPort, ConsulServiceData } from '../../../protocols/consul-common/metadata.js';
 import { readBodyUpTo } from './source-interface.js';
 import { readSourceToken } from './source-token.js';
 
@@ -37,6 +37,7 @@ export interface ConsulHealthEntry {
     readonly Connect?: { readonly Native?: boolean } | null;
     readonly Address?: string;
     readonly Port: number;
+    readonly Ports?: readonly ConsulPort[] | null;
     readonly EnableTagOverride?: boolean;
     readonly Tags?: readonly string[] | null;
     readonly Meta?: Readonly<Record<string, string>> | null;

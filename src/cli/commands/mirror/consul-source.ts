@@ -20,6 +20,7 @@ import { toCatalogId } from '../../../common/model/instance-extension.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../../common/model/limits.js';
 import {
   encodeConsulServiceData,
+  fromConsulPorts,
   fromConsulWeight,
   isSecure,
   toInstanceTags,
@@ -151,13 +152,15 @@ async function waitForChange(
  * service IDs are unique only per node.
  */
 export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): SourceInstance {
-  const { ID: id, Service: service, Port: port, Weights, TaggedAddresses } = Service;
+  const { ID: id, Service: service, Weights, TaggedAddresses } = Service;
+  const { port, ports, defaultPort } = fromConsulPorts(Service.Port, Service.Ports ?? []);
   const tags = Service.Tags ?? [];
   const meta = Service.Meta ?? {};
   const protocolData = encodeConsulServiceData({
     id,
     tags,
     meta: Object.keys(meta),
+    defaultPort,
     ...(Weights && { weights: Weights }),
     ...(TaggedAddresses && { taggedAddresses: TaggedAddresses }),
     ...(Service.EnableTagOverride && { enableTagOverride: true }),
@@ -180,6 +183,7 @@ export function fromConsulEntry({ Node, Service, Checks }: ConsulHealthEntry): S
   const spec = applySpecDefaults({
     service,
     port,
+    ports,
     id: toCatalogId(id, Node.Node),
     address: Service.Address || Node.Address,
     zone: meta.zone,

@@ -14,6 +14,7 @@ import { holdsValue, type Key, keyToText, pathToKey } from './keys.js';
 /** The properties of each supported verb. A blind verb does not depend on the key's state. */
 export const VERBS = {
   get: { isWrite: false, isPrefix: false, isBlind: false },
+  'get-or-empty': { isWrite: false, isPrefix: false, isBlind: false },
   'get-tree': { isWrite: false, isPrefix: true, isBlind: false },
   'check-index': { isWrite: false, isPrefix: false, isBlind: false },
   'check-not-exists': { isWrite: false, isPrefix: false, isBlind: false },
@@ -142,6 +143,10 @@ function apply(operation: KvOperation, entries: Map<Key, Entry>): readonly Entry
   switch (verb) {
     case 'get':
       return entry === undefined ? `key ${quoted} doesn't exist` : [entry];
+    case 'get-or-empty':
+      return [
+        entry ?? { ...NO_KEY_METADATA, key, value: NO_VALUE, createIndex: 0, modifyIndex: 0 },
+      ];
     case 'get-tree':
       return listEntries(entries, key);
     case 'check-index':

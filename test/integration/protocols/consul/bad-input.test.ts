@@ -175,3 +175,24 @@ test.each([
 test("a query for a peer's instances is refused, and does not get the local ones", async () => {
   expect((await consul.request('/v1/health/service/web?peer=other')).status).toBe(400);
 });
+
+test.each([
+  ['?partition=other', {}, 400],
+  ['', { 'x-consul-partition': 'other' }, 400],
+  ['', { 'x-consul-namespace': 'other' }, 400],
+  ['?partition=default', { 'x-consul-partition': 'default', 'x-consul-namespace': 'default' }, 200],
+])(
+  'a request for "%s" with %o gets %i, and never the data of another',
+  async (query, headers, status) => {
+    for (const [method, path] of [
+      ['GET', 'health/service/web'],
+      ['GET', 'catalog/services'],
+      ['GET', 'agent/services'],
+      ['GET', 'session/list'],
+      ['PUT', 'kv/a'],
+    ])
+      expect((await consul.request(`/v1/${path}${query}`, { method, headers })).status, path).toBe(
+        status,
+      );
+  },
+);

@@ -229,6 +229,19 @@ describe('transactions', () => {
     expect(await listKeys()).toEqual(['a', 'b/c']);
   });
 
+  test('get-or-empty returns the key, or an entry without a value and indexes', async () => {
+    await kv.put('a', '1');
+    const { index } = await kv.get('a');
+    const getOrEmpty = (Key: string) => ({ Verb: 'get-or-empty', Key });
+    const { status, body } = await kv.txn(getOrEmpty('a'), getOrEmpty('none'));
+    const result = (Key: string, Value: string | null, index: number) => ({
+      KV: { LockIndex: 0, Key, Flags: 0, Value, CreateIndex: index, ModifyIndex: index },
+    });
+    expect(status).toBe(200);
+    expect(body.Results).toEqual([result('a', toBase64('1'), index), result('none', null, 0)]);
+    expect(await listKeys()).toEqual(['a']);
+  });
+
   test('a failed transaction writes nothing and reports every failing operation', async () => {
     const { status, body } = await kv.txn(
       { Verb: 'get', Key: 'none' },
@@ -273,7 +286,7 @@ describe('nodes of other clients', () => {
 
 describe('limits', () => {
   test('a transaction can create and delete the most keys of the greatest depth', async () => {
-    const keys = range(64).map((i) => `${i}${'/x'.repeat(63)}`);
+    const keys = range(128).map((i) => `${i}${'/x'.repeat(63)}`);
     expect((await kv.txn(...keys.map((key) => set(key, '')))).status).toBe(200);
     expect((await kv.txn(...keys.map((Key) => ({ Verb: 'delete', Key })))).status).toBe(200);
     expect(await countRootChildren()).toBe(0);
@@ -286,7 +299,7 @@ describe('limits', () => {
         status: 413,
         body: 'Request body(524289 bytes) too large, max size: 524288 bytes',
       });
-    const sets = range(65).map((i) => set(`k${i}`, ''));
+    const sets = range(129).map((i) => set(`k${i}`, ''));
     expect((await kv.txn(...sets)).status).toBe(413);
     expect((await kv.txn(...sets.slice(1))).status).toBe(200);
   });

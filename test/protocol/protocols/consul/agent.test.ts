@@ -273,13 +273,45 @@ test('filter= narrows agent/services, and is refused where it has no effect', as
     expect((await consul.request(`/v1/agent/${path}`)).status).toBe(400);
 });
 
-test('agent/self, agent/members and agent/host describe the member', async () => {
+test('agent/self, members, host and version describe the member', async () => {
   const { Config, Member, Stats } = await get('agent/self');
   expect(Config).toMatchObject({ Datacenter: 'dc1', Revision: expect.any(String) });
   expect(Stats.consul.leader).toBe('true');
   expect(Member).toMatchObject({ Name: Config.NodeName, Addr: '127.0.0.1', Status: 1 });
   expect(await get('agent/members')).toEqual([Member]);
   expect((await get('agent/host')).Host).toEqual({ hostname: Config.NodeName });
+  const version = { SHA: Config.Revision, BuildDate: '', HumanVersion: Config.Version, FIPS: '' };
+  expect(await get('agent/version')).toEqual(version);
+});
+
+test("Consul 1.22's named ports read back, and the default one is the instance's port", async () => {
+  const Ports = [
+    { Name: 'admin', Port: 9000, Default: false },
+    { Name: 'http', Port: 8080, Default: true },
+  ];
+  await register({ Name: 'multi', Address: '10.0.0.5', Ports });
+  const service = await get('agent/service/multi');
+  expect(service).toMatchObject({ Port: 8080, Ports });
+  expect(await get('health/service/multi')).toMatchObject([{ Service: { Port: 8080, Ports } }]);
+  expect(await get('catalog/service/multi')).toMatchObject([{ ServicePorts: Ports }]);
+  expect(await listInstances('multi')).toMatchObject([
+    { port: 8080, ports: { admin: 9000, http: 8080 } },
+  ]);
+  await register({ Name: 'multi', Port: service.Port, Ports: service.Ports });
+});
+
+const namedPort = (Name: string, Default: boolean, Port = 80) => ({ Name, Port, Default });
+
+test.each([
+  ['no default', { Ports: [namedPort('a', false)] }],
+  ['two defaults', { Ports: [namedPort('a', true), namedPort('b', true)] }],
+  ['one name twice', { Ports: [namedPort('a', true), namedPort('a', false)] }],
+  ['a blank name', { Ports: [namedPort(' ', true)] }],
+  ['port 0', { Ports: [namedPort('a', true, 0)] }],
+  ['another Port', { Port: 81, Ports: [namedPort('a', true)] }],
+])('named ports with %s are refused, as in Consul', async (_, fields) => {
+  const response = await consul.put('agent/service/register', { Name: 'bad-ports', ...fields });
+  expect(response).toMatchObject({ status: 400, body: mentioning('Ports') });
 });
 
 test.each([

@@ -141,3 +141,14 @@ test('a worker without a port replaces only its own copy, and not the others of 
   const plan = planReconciliation(specs, { tag: 'm', catalog: byPath(moved), ownCopies: specs });
   expect(plan.leaves).toEqual(['/services/job/m-a@n1']);
 });
+
+// Consul 1.22.0 returns port 0 for such a service, and later versions return its default port.
+test.each([0, 8080])('a Consul service with named ports and Port %i keeps them', (Port) => {
+  const Ports = [
+    { Name: 'admin', Port: 9000, Default: false },
+    { Name: 'http', Port: 8080, Default: true },
+  ];
+  const Node = { Node: 'n1', Address: '10.0.0.1' };
+  const copy = fromConsulEntry({ Node, Service: { ID: 'a', Service: 'web', Port, Ports } });
+  expect(copy).toMatchObject({ port: 8080, ports: { admin: 9000, http: 8080 } });
+});
