@@ -3,6 +3,7 @@
  * a file that only its owner can read. There is no implicit current context, so a command never
  * goes to a cluster that the user did not name.
  */
+
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -13,6 +14,7 @@ import {
   PRIVATE_DIR_MODE,
   PRIVATE_FILE_MODE,
 } from '../common/lib/fs/directories.js';
+import { shellCommand } from '../common/lib/shell-quote.js';
 import { getCommandDeps } from './command-deps.js';
 import { type Command, type Flags, getExplicitEndpoints } from './command-helpers.js';
 import { type Exit, Failure, UsageError } from './errors.js';
@@ -165,7 +167,9 @@ async function saveContext(name: string, endpoints: readonly string[] | undefine
   // The name may now stand for another cluster, which must not receive the old tokens.
   rmSync(getSignInDir(name), { recursive: true, force: true });
   await writeContexts({ ...readContexts(), [name]: context });
-  printText(`saved context ${name} in ${contextFile()}; try: rollcall --context ${name} status`);
+  printText(
+    `saved context ${name} in ${contextFile()}; try: ${shellCommand`rollcall --context ${name} status`}`,
+  );
 }
 
 async function removeContext(name: string): Promise<void> {

@@ -10,7 +10,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Instance } from '../client/index.js';
 import { describeDuration } from '../common/format/units.js';
-import { shellQuote } from '../common/lib/shell-quote.js';
+import { inlineCommand, shellQuote } from '../common/lib/shell-quote.js';
 import { sleep } from '../common/lib/time/timeout.js';
 import { isRollcallError } from '../common/model/errors.js';
 import { canRecheck, isProbe } from '../common/model/health-check.js';
@@ -55,7 +55,7 @@ export class DrainProcedure {
     this.#selection = selection;
     this.#options = options;
     this.#subject = selection.args.join(' ').replace(/^--/, '');
-    this.#undrainLine = `\`rollcall undrain ${selection.args.map(shellQuote).join(' ')}\``;
+    this.#undrainLine = inlineCommand`rollcall undrain ${selection.args}`;
     this.#ownReason = `${options.reason}, attempt ${randomBytes(3).toString('hex')}`;
     this.#repeatableReason = `${options.reason}, failed`;
   }

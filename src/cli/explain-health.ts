@@ -1,4 +1,5 @@
 /** Explains failing or missing health checks and maintenance mode, for `rollcall why`. */
+
 import type { Client, HealthCheck, Instance, Prober } from '../client/index.js';
 import { servicePath } from '../common/codec/instance.js';
 import {
@@ -9,6 +10,7 @@ import {
   toOneLine,
 } from '../common/format/instance-health.js';
 import { count, describeAge } from '../common/format/units.js';
+import { inlineCommand } from '../common/lib/shell-quote.js';
 import { ignoreErrorCodes } from '../common/model/errors.js';
 import { HOSTS_SERVICE, listHostChecks } from '../common/model/host-checks.js';
 import { getDisplayState } from '../common/model/instance.js';
@@ -39,7 +41,7 @@ export function explainHealth(instance: Instance, now: number): string[] {
     .filter(({ status }) => status === 'critical')
     .map(
       ({ id }) =>
-        `The check "${id}" of its host is critical: see \`rollcall instances ${HOSTS_SERVICE}\`.`,
+        `The check "${id}" of its host is critical: see ${inlineCommand`rollcall instances ${HOSTS_SERVICE}`}.`,
     );
   return [...maintenance, ...hostChecks, ...checks, ...probers];
 }
@@ -68,7 +70,10 @@ export function explainServiceHealth(instances: readonly Instance[]): string[] {
   });
   if (failing.length <= LISTED_MAX) return lines;
   const others = count(failing.length - LISTED_MAX, 'other');
-  return [...lines, `For ${others}, see \`rollcall instances ${failing[0]!.service}\`.`];
+  return [
+    ...lines,
+    `For ${others}, see ${inlineCommand`rollcall instances ${failing[0]!.service}`}.`,
+  ];
 }
 
 /** Names the instances of a service that nothing checks. Only their nodes tell their sessions. */

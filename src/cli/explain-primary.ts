@@ -1,4 +1,5 @@
 /** Explains the cluster's decisions about claims to the primary role, for `rollcall why`. */
+
 import type { Client, Instance } from '../client/index.js';
 import { findPinnedPrimary, isSuperseded } from '../common/catalog/roles.js';
 import {
@@ -8,6 +9,7 @@ import {
 } from '../common/format/primary-status.js';
 import { asSentence } from '../common/format/sentence-case.js';
 import { count } from '../common/format/units.js';
+import { inlineCommand } from '../common/lib/shell-quote.js';
 import { hasPrimaryTag } from '../common/model/primary.js';
 import { describeInstanceName } from './option-parsers.js';
 
@@ -51,7 +53,7 @@ export function explainServicePrimary(instances: readonly Instance[]): string[] 
     );
   const others = count(claimants.length - LISTED_MAX, 'other claim');
   if (claimants.length > LISTED_MAX)
-    lines.push(`For ${others}, see \`rollcall instances ${claimants[0]!.service}\`.`);
+    lines.push(`For ${others}, see ${inlineCommand`rollcall instances ${claimants[0]!.service}`}.`);
   return [...lines, ...explainPinnedPrimary(instances), ...explainSuperseded(instances)];
 }
 
@@ -71,7 +73,7 @@ export async function explainMissingPrimary(
     if (summaries.find((row) => row.service === service)?.reason !== 'no_primary') return [];
   }
   return [
-    `${service} has no primary that is UP. To choose one, give a replica the tag role=primary, or run \`rollcall promote ${service}/ID\` for an instance that has it.`,
-    `If a check decides the primary, do neither, and run \`rollcall promote ${service} --reset\`.`,
+    `${service} has no primary that is UP. To choose one, give a replica the tag role=primary, or run ${inlineCommand`rollcall promote ${service}/ID`} for an instance that has it.`,
+    `If a check decides the primary, do neither, and run ${inlineCommand`rollcall promote ${service} --reset`}.`,
   ];
 }

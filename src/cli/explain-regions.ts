@@ -8,6 +8,7 @@ import { describeLinkState, describeSelection, findLinkIssues } from '../common/
 import { asSentence } from '../common/format/sentence-case.js';
 import { toTrafficSentences } from '../common/format/traffic-reasons.js';
 import { describeAgo } from '../common/format/units.js';
+import { inlineCommand } from '../common/lib/shell-quote.js';
 import { getDisplayState } from '../common/model/instance.js';
 import { ALL_REGIONS, getCopyRegion, type Regions, toOriginalId } from '../common/model/regions.js';
 import { Failure } from './errors.js';
@@ -43,7 +44,7 @@ async function explainSelection(
       .map((link) => `${link.region} (${describeLinkState(link, time)})`)
       .join(', ');
     const names = [local, ...links.map(({ region }) => region)].join();
-    return `${service} is imported from ${sources}, but failover is off: \`rollcall services set ${service} --regions ${names}\` turns it on.`;
+    return `${service} is imported from ${sources}, but failover is off: ${inlineCommand`rollcall services set ${service} --regions ${names}`} turns it on.`;
   }
   const { instances } = await client.instances(service, { filter: { region: ALL_REGIONS } });
   const selection = selectRegion(instances, {
@@ -68,7 +69,7 @@ export async function explainCopy(
   const { instances } = await client.instances(service, { filter: { region } });
   const copy = instances.find((instance) => instance.id === id);
   const [traffic] = await client.admin.explain(service, { id });
-  const hint = `for its history, run \`rollcall why ${service}/${toOriginalId(id)}\` in region ${region}`;
+  const hint = `for its history, run ${inlineCommand`rollcall why ${service}/${toOriginalId(id)}`} in region ${region}`;
   if (copy === undefined || traffic === undefined)
     throw new Failure(`there is no copy ${service}/${id}`, hint);
   const explanation = [

@@ -12,6 +12,7 @@ import {
   describeSharedName,
 } from '../common/format/hosts.js';
 import { describeDuration, describeUntil } from '../common/format/units.js';
+import { inlineCommand } from '../common/lib/shell-quote.js';
 import { isRollcallError } from '../common/model/errors.js';
 import { namesOtherHost, toHostKey } from '../common/model/hosts.js';
 import { hasReason } from '../common/model/instance-status.js';
@@ -133,7 +134,7 @@ function describeOtherDrains({ name, instances }: Host): string[] {
   return instances.flatMap(({ override, ...instance }) => {
     if (override === undefined || override.host === name) return [];
     const instanceName = describeInstanceName(instance);
-    const target = override.host === undefined ? instanceName : `--host ${override.host}`;
-    return `${instanceName} stays drained by ${describeAuthor(override)}; undo that with \`rollcall undrain ${target}\``;
+    const target = override.host === undefined ? instanceName : ['--host', override.host];
+    return `${instanceName} stays drained by ${describeAuthor(override)}; undo that with ${inlineCommand`rollcall undrain ${target}`}`;
   });
 }

@@ -1,7 +1,9 @@
 /** Decides whether a service file may define commands, which run as the agent's user. */
+
 import type { Stats } from 'node:fs';
 import { lstat, readlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 
 const WRITABLE_BY_OTHERS = 0o022;
 const STICKY = 0o1000;
@@ -53,5 +55,5 @@ function isWritableByOthers({ mode }: Stats): boolean {
 }
 
 function describeMode(path: string, { mode }: Stats): string {
-  return `${path} has mode ${(mode & 0o7777).toString(8)} (run \`chmod go-w ${path}\`)`;
+  return `${path} has mode ${(mode & 0o7777).toString(8)} (run ${inlineCommand`chmod go-w ${path}`})`;
 }

@@ -10,6 +10,7 @@ import type { ReadableStream } from 'node:stream/web';
 import type { Client, Discovery, Instance, RunContext } from '../../client/index.js';
 import { route } from '../../common/catalog/routing.js';
 import { getVersionPolicy } from '../../common/catalog/version-policy.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import { isHealthy } from '../../common/model/instance.js';
 import { fetchDirectly } from '../../common/security/direct-fetch.js';
@@ -95,7 +96,7 @@ function toCliError(error: unknown, service: string, instance: Instance | undefi
       : error;
   }
   const message = `${service}/${instance.id} is unreachable at ${instance.url}: ${cause}`;
-  const hint = `is it running? see \`rollcall why ${service}/${instance.id}\``;
+  const hint = `is it running? see ${inlineCommand`rollcall why ${service}/${instance.id}`}`;
   return new Failure(message, hint);
 }
 
@@ -124,7 +125,7 @@ function buildRequestUrl(instance: Instance, path: string): string {
   if (!/^https?:/.test(instance.url)) {
     throw new UsageError(
       `${instance.service}/${instance.id} uses ${instance.protocol}, not HTTP`,
-      `get its address with \`rollcall url ${instance.service}\` and use a client for that protocol`,
+      `get its address with ${inlineCommand`rollcall url ${instance.service}`} and use a client for that protocol`,
     );
   }
   // Resolve dot segments first, so that they cannot leave the instance's base path.

@@ -8,6 +8,7 @@ import { InvalidArgumentError } from 'commander';
 import { auditInfo } from '../../client/admin/audit-actor.js';
 import type { Client } from '../../client/index.js';
 import { count, describeUntil } from '../../common/format/units.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { validateName } from '../../common/model/path.js';
 import { LOCAL_ONLY } from '../../common/model/regions.js';
 import { wallMs } from '../command-deps.js';
@@ -108,7 +109,7 @@ async function deregisterSuspects(
   if (names.length === 0) {
     const notFoundError = await checkServiceExists(client, service);
     if (notFoundError !== undefined) throw notFoundError;
-    const hint = `list its instances with \`rollcall instances ${service}\``;
+    const hint = `list its instances with ${inlineCommand`rollcall instances ${service}`}`;
     throw new Failure(`${service} has no suspects`, hint);
   }
   const impacts = await computeImpact(client, names);
@@ -151,7 +152,7 @@ async function prepareDeregistration(
 ): Promise<InstanceOperation> {
   if (!(await isRegistered(client, name))) {
     const instanceName = describeInstanceName(name);
-    const hint = `see \`rollcall why ${instanceName}\`; to block its ID from now on, add --for`;
+    const hint = `see ${inlineCommand`rollcall why ${instanceName}`}; to block its ID from now on, add --for`;
     throw new Failure(`${instanceName} is not registered`, hint);
   }
   return {

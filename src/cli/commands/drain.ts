@@ -4,6 +4,7 @@ import { basename } from 'node:path';
 import type { Client, OverrideView } from '../../client/index.js';
 import { describeUntil } from '../../common/format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { LOCAL_ONLY } from '../../common/model/regions.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
@@ -220,14 +221,14 @@ async function getActiveOverride(client: Client, name: InstanceName): Promise<Ov
   const instanceName = describeInstanceName(name);
   const host = await findDrainedHost(client, name);
   if (host !== undefined) {
-    const hint = `undo that with \`rollcall undrain --host ${host}\``;
+    const hint = `undo that with ${inlineCommand`rollcall undrain --host ${host}`}`;
     throw new Failure(`${instanceName} has no drain of its own, but host ${host} is drained`, hint);
   }
   const suggestion = formatDidYouMean(
     findSimilarNames(instanceName, overrides.map(describeInstanceName)),
   );
   const message = `${instanceName} is not drained: nothing to undo${suggestion}`;
-  const hint = `see \`rollcall services show ${name.service}\``;
+  const hint = `see ${inlineCommand`rollcall services show ${name.service}`}`;
   throw new Failure(message, hint);
 }
 

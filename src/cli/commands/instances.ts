@@ -16,6 +16,7 @@ import {
   getPoolShares,
   getVersion,
 } from '../../common/format/version-policy.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { getHostName } from '../../common/model/hosts.js';
 import { getDisplayState } from '../../common/model/instance.js';
 import { ALL_REGIONS } from '../../common/model/regions.js';
@@ -157,15 +158,15 @@ export async function listInstances(
   if (failover)
     note(
       printable(
-        `${service} has failed over to region ${failover}; see \`rollcall instances ${service} --region ${failover}\``,
+        `${service} has failed over to region ${failover}; see ${inlineCommand`rollcall instances ${service} --region ${failover}`}`,
       ),
     );
   if (region) await noteUnconfirmedCopies(client, service, region);
   const unservedSuspects = suspects.filter(({ served }) => !served);
   if (unservedSuspects.length === 0) return;
-  const whyCommand = `rollcall why ${service}/${unservedSuspects[0]!.instance.id}`;
+  const whyCommand = inlineCommand`rollcall why ${service}/${unservedSuspects[0]!.instance.id}`;
   const summary = `${count(unservedSuspects.length, 'suspect')} tracked but not served`;
-  note(printable(`${service}: ${summary}; see \`${whyCommand}\``));
+  note(printable(`${service}: ${summary}; see ${whyCommand}`));
 }
 
 async function noteUnconfirmedCopies(

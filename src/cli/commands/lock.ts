@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { CallOptions, Client, HeldLock, Permit } from '../../client/index.js';
 import { describeDuration } from '../../common/format/units.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { systemTime } from '../../common/lib/time/system-clock.js';
 import { withTimeout } from '../../common/lib/time/timeout.js';
 import { ANONYMOUS_IDENTITY } from '../../common/model/access.js';
@@ -450,8 +451,8 @@ function grantPath(path: string): string {
 
 function formatGrantHint(identity: string, path: string): string {
   const resource = grantPath(path);
-  return (
-    `an admin can allow it: \`rollcall access role set locker "read ${resource}" "write ${resource}"\`, then \`rollcall access grant ` +
-    `${identity} ROLE locker\`, where ROLE is its current role: roles that are not listed are revoked`
-  );
+  const rules = [`read ${resource}`, `write ${resource}`];
+  const define = inlineCommand`rollcall access role set locker ${rules}`;
+  const grant = inlineCommand`rollcall access grant ${identity} ROLE locker`;
+  return `an admin can allow it: ${define}, then ${grant}, where ROLE is its current role: roles that are not listed are revoked`;
 }

@@ -5,6 +5,7 @@
 
 import type { NamespaceView } from '../../client/index.js';
 import { describeSize } from '../../common/format/units.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { CAUSES, Failure, rethrowWithHint } from '../errors.js';
@@ -81,6 +82,6 @@ export function addNamespaces(program: Command): void {
 
 function withNotEmptyHint(name: string, error: unknown): unknown {
   if (!isRollcallError(error, 'NOT_EMPTY')) return error;
-  const hint = `\`rollcall --namespace ${name} sessions\` lists its clients; --recursive also deletes its nodes`;
+  const hint = `${inlineCommand`rollcall --namespace ${name} sessions`} lists its clients; --recursive also deletes its nodes`;
   return new Failure(error.message, hint);
 }

@@ -6,6 +6,7 @@
 import type { Client, Instance } from '../../client/index.js';
 import { isCurrentPrimary } from '../../common/catalog/roles.js';
 import { isRoutable } from '../../common/catalog/routing.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { hasPrimaryTag } from '../../common/model/primary.js';
 import { LOCAL_ONLY } from '../../common/model/regions.js';
@@ -80,7 +81,7 @@ async function readPromotable(client: Client, name: InstanceName): Promise<reado
   const instance = instances.find((other) => other.id === id);
   if (instance === undefined) {
     await checkInstancesKnown(client, [name]);
-    throw new Failure(`${title} is not registered`, `see \`rollcall why ${title}\``);
+    throw new Failure(`${title} is not registered`, `see ${inlineCommand`rollcall why ${title}`}`);
   }
   if (!hasPrimaryTag(instance.tags))
     throw new Failure(

@@ -44,6 +44,7 @@ import {
   describeVersionNames,
   getPoolShares,
 } from '../../common/format/version-policy.js';
+import { inlineCommand, shellCommand } from '../../common/lib/shell-quote.js';
 import { getDisplayState, INSTANCE_STATES } from '../../common/model/instance.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
@@ -322,7 +323,7 @@ async function warnIfApprovedIsAbsent(
   if (!list?.instances.length || list.instances.some((it) => hasVersion(it, version))) return;
   note(
     printable(
-      `no instance of ${service} has the tag ${flag}, so unapproved versions can serve until one does: see \`rollcall instances ${service} -o wide\``,
+      `no instance of ${service} has the tag ${flag}, so unapproved versions can serve until one does: see ${inlineCommand`rollcall instances ${service} -o wide`}`,
     ),
   );
 }
@@ -504,7 +505,8 @@ export function describeDepartures(departures: readonly api.DepartureView[], now
     .map(([reason, departureCount]) => `${departureCount} ${reason}`)
     .join(', ');
   const latestText = `most recently ${lastDeparture.id}, ${describeAge(lastDeparture.time, now)} ago`;
-  return `${reasons}; ${latestText}: see \`rollcall why ${printable(`${lastDeparture.service}/${lastDeparture.id}`)}\``;
+  const whyCommand = inlineCommand`rollcall why ${lastDeparture.service}/${lastDeparture.id}`;
+  return `${reasons}; ${latestText}: see ${printable(whyCommand)}`;
 }
 
 interface SettingsFlags {
@@ -555,19 +557,19 @@ export function applySettingsFlags(currentSettings: Settings, flags: SettingsFla
 export function formatUndoCommand(service: string, flags: SettingsFlags): string | undefined {
   const { policy, minimumHealthy, suspectTimeout, failOpen, expect, field } = flags;
   const undoFlags = [
-    ...(policy ? ['--policy ""'] : []),
-    ...(minimumHealthy ? ['--minimum-healthy 0'] : []),
-    ...(suspectTimeout === undefined ? [] : [`--unset ${SUSPECT_TIMEOUT_FIELD}`]),
-    ...(flags.minDrainWait ? ['--min-drain-wait 0'] : []),
-    ...(failOpen === ON ? [`--fail-open ${OFF}`] : []),
-    ...((flags.requireRollout ?? OFF) === OFF ? [] : [`--require-rollout ${OFF}`]),
-    ...(flags.regions ? ['--regions ""'] : []),
-    ...(expect ? ['--expect 0'] : []),
-    ...Object.keys(field ?? {}).map((key) => `--unset ${key}`),
+    ...(policy ? ['--policy', ''] : []),
+    ...(minimumHealthy ? ['--minimum-healthy', '0'] : []),
+    ...(suspectTimeout === undefined ? [] : ['--unset', SUSPECT_TIMEOUT_FIELD]),
+    ...(flags.minDrainWait ? ['--min-drain-wait', '0'] : []),
+    ...(failOpen === ON ? ['--fail-open', OFF] : []),
+    ...((flags.requireRollout ?? OFF) === OFF ? [] : ['--require-rollout', OFF]),
+    ...(flags.regions ? ['--regions', ''] : []),
+    ...(expect ? ['--expect', '0'] : []),
+    ...Object.keys(field ?? {}).flatMap((key) => ['--unset', key]),
   ];
   return undoFlags.length === 0
     ? undefined
-    : `rollcall services set ${service} ${undoFlags.join(' ')}`;
+    : shellCommand`rollcall services set ${service} ${undoFlags}`;
 }
 
 const describePolicy = (policy: string): string => policy || 'chosen by each caller';

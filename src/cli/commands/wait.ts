@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Discovery, InstanceSet } from '../../client/index.js';
 import { describeDuration } from '../../common/format/units.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { RollcallError } from '../../common/model/errors.js';
 import { getDisplayState, isHealthy } from '../../common/model/instance.js';
 import { LOCAL_REGION } from '../../common/model/regions.js';
@@ -123,7 +124,11 @@ function createTimeoutError(discovery: Discovery, goal: WaitGoal, timeoutMs: num
     return new RollcallError('TIMEOUT', `no response from the cluster within ${waitedText}`);
   const message = `${service}: ${describeProgress(goal, discovery)} after ${waitedText}`;
   if (!isConfirmed(discovery)) return new RollcallError('TIMEOUT', message);
-  return new Exit(EXIT.timeout, message, `see \`rollcall instances ${service}\`, or wait longer`);
+  return new Exit(
+    EXIT.timeout,
+    message,
+    `see ${inlineCommand`rollcall instances ${service}`}, or wait longer`,
+  );
 }
 
 export type WaitGoal =

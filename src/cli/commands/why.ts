@@ -49,6 +49,7 @@ import {
   describeShareDeviation,
 } from '../../common/format/version-policy.js';
 import { groupBy } from '../../common/lib/collections/group-by.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { isLoss } from '../../common/model/cluster-events.js';
 import { getHostName } from '../../common/model/hosts.js';
 import { getDisplayState } from '../../common/model/instance.js';
@@ -347,7 +348,7 @@ function describeOverride(override: OverrideView, now: number): string {
       ? 'An operator has drained it, regardless of the state that it reports'
       : 'An operator has blocked it from registering';
   const attribution = `${describeActor(actor) || 'unknown actor'}${reason === '' ? '' : `, "${reason}"`}, revision ${revision}`;
-  const undoHint = `undo it with \`rollcall undrain ${describeInstanceName(override)}\``;
+  const undoHint = `undo it with ${inlineCommand`rollcall undrain ${describeInstanceName(override)}`}`;
   return `${effect}, ${describeUntil(until, now)} (${attribution}); ${undoHint}.`;
 }
 
@@ -490,7 +491,8 @@ export function describeDeparted(serviceState: ServiceDepartures, now: number): 
   const suspectSuffix = suspects === 0 ? '' : `, ${suspects} of them only as SUSPECT`;
   const registeredSummary = `${count(registeredIds.size, 'instance')} of ${service} ${verb} registered${suspectSuffix}`;
   if (departed.length === 0) {
-    if (suspects > 0) return [`${registeredSummary}; see \`rollcall instances ${service}\`.`];
+    if (suspects > 0)
+      return [`${registeredSummary}; see ${inlineCommand`rollcall instances ${service}`}.`];
     const departureSummary =
       serviceState.departures.length === 0
         ? 'no instance has left recently'
@@ -503,7 +505,7 @@ export function describeDeparted(serviceState: ServiceDepartures, now: number): 
   });
   const isFull = serviceState.departures.length >= DEPARTURES_PER_SERVICE_MAX;
   const departedCountText = `${isFull ? 'at least ' : ''}${count(departed.length, 'other')}`;
-  const nextStep = `For details and hints, run \`rollcall why ${describeInstanceName(departed[0]!)}\`.`;
+  const nextStep = `For details and hints, run ${inlineCommand`rollcall why ${describeInstanceName(departed[0]!)}`}.`;
   return [
     `${registeredSummary}; ${departedCountText} left:`,
     ...lines,
@@ -739,6 +741,6 @@ function describeBulkChange(bulkChange: BulkChangeEvent, now: number): string[] 
   const othersSuffix = otherCount === 0 ? '' : `, with ${othersText}${describeSpan(until - time)}`;
   return [
     `It ${VERBS[type]} ${describeAgo(time, now)}${othersSuffix}: ${describeCommon(bulkChange)}.`,
-    `For other events at that time, run \`rollcall events --since ${minutes}m\`.`,
+    `For other events at that time, run ${inlineCommand`rollcall events --since ${minutes}m`}.`,
   ];
 }

@@ -5,6 +5,7 @@
 
 import type { Client } from '../../client/index.js';
 import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
+import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { PAGE_NODES_MAX } from '../../common/model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
@@ -44,7 +45,7 @@ function createServiceError(service: string, names: readonly string[] | undefine
   const isCatalogEmpty = names?.length === 0;
   const emptySuffix = isCatalogEmpty ? ': no service is registered' : '';
   const hint = isCatalogEmpty
-    ? `register one with \`rollcall register ${service} -- COMMAND\``
+    ? `register one with ${inlineCommand`rollcall register ${service} -- COMMAND`}`
     : 'list services with `rollcall services`; a service appears once its first server has registered';
   return new Failure(`service '${service}' not found${emptySuffix}${suggestions}`, hint);
 }
@@ -66,8 +67,10 @@ export async function instanceNotFoundError(
   const suggestions = findSimilarNames(id, ids).map((name) => `${service}/${name}`);
   const message = `instance ${service}/${id} not found${formatDidYouMean(suggestions)}`;
   const departedHint =
-    departedIds.length === 0 ? '' : `, and departed ones with \`rollcall why ${service}\``;
-  const hint = `list instances with \`rollcall instances ${service}\`${departedHint}`;
+    departedIds.length === 0
+      ? ''
+      : `, and departed ones with ${inlineCommand`rollcall why ${service}`}`;
+  const hint = `list instances with ${inlineCommand`rollcall instances ${service}`}${departedHint}`;
   return new Failure(message, hint);
 }
 
@@ -121,7 +124,10 @@ export async function nodeNotFoundError(client: Client, path: string): Promise<E
     childPath(parent, missingName) === path ? '' : `: ${parent} has no child '${missingName}'`;
   const paths = suggestions.map((name) => childPath(parent, name));
   const message = `node ${path} not found${detail}${formatDidYouMean(paths)}`;
-  return new Failure(message, `list the existing nodes with \`rollcall tree list ${parent}\``);
+  return new Failure(
+    message,
+    `list the existing nodes with ${inlineCommand`rollcall tree list ${parent}`}`,
+  );
 }
 
 async function findExistingAncestor(client: Client, path: string) {

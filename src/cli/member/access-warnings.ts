@@ -1,7 +1,7 @@
 /** Warns at startup of a cluster that no client can use yet, or that every client can. */
 import { join, resolve } from 'node:path';
 import type { Logger } from '../../common/lib/environment.js';
-import { shellQuote } from '../../common/lib/shell-quote.js';
+import { shellCommand } from '../../common/lib/shell-quote.js';
 import { OWNER_TOKEN_FILE } from '../../server/member/data-dir.js';
 import type { RunningMember } from '../../server/member/main.js';
 import type { MemberOptions } from './config/settings.js';
@@ -36,5 +36,5 @@ function formatAdminCommand({ protocols, trust, dataDir }: MemberOptions): strin
     trust.tls === undefined ? ['--insecure'] : ['--ca', resolve(trust.tls.files.ca)],
     ['--token-file', join(dataDir, OWNER_TOKEN_FILE)],
   ];
-  return `rollcall ${flags.flat().map(shellQuote).join(' ')} access token create admin --role admin`;
+  return shellCommand`rollcall ${flags.flat()} access token create admin --role admin`;
 }

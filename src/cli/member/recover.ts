@@ -6,6 +6,7 @@
 
 import { resolve } from 'node:path';
 import { describeTime } from '../../common/format/units.js';
+import { shellQuote } from '../../common/lib/shell-quote.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { quorumSize } from '../../common/model/membership.js';
 import { extractNamespaceRoot, toNamespaceName } from '../../common/model/namespace.js';
@@ -149,8 +150,8 @@ export function describeRecovery(
     `done: generation ${clusterEpoch.generation} of the cluster is in ${targetDir}, with ${name} as its only member`,
     ...describePreviousData(before),
     ...describePromoted(recovery.promotedServices),
-    `start ${name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +
-      `--join ${address ?? 'its peer address'}`,
+    `start ${name} as before, with --data-dir ${shellQuote(targetDir)}; then the others, each on an empty directory, with ` +
+      `--join ${address === undefined ? 'its peer address' : shellQuote(address)}`,
   ];
 }
 
@@ -273,7 +274,7 @@ export function describeRestored(
     'instances that had a session stay registered until they time out, and reclaim their registrations when they reconnect',
     ...describeSessionless(restoreResult.sessionlessServices),
     ...describePromoted(restoreResult.promotedServices),
-    `start ${self.name} as before, with --data-dir ${targetDir}; then the others, each on an empty directory, with ` +
-      `--join ${self.peerAddress}`,
+    `start ${self.name} as before, with --data-dir ${shellQuote(targetDir)}; then the others, each on an empty directory, with ` +
+      `--join ${shellQuote(self.peerAddress)}`,
   ];
 }

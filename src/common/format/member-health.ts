@@ -4,6 +4,7 @@
  * Has no side effects.
  */
 
+import { inlineCommand } from '../lib/shell-quote.js';
 import { EXPIRY_WARNING_MS } from '../model/access.js';
 import { describeFailureTolerance, isAbsentRole, quorumSize } from '../model/membership.js';
 import { allowsUnauthenticatedPeers } from '../model/peer-messages.js';
@@ -304,7 +305,7 @@ function findAbsenceIssue(row: MemberView, reference: ReferenceStatus): MemberIs
   if (otherClusterId !== undefined) {
     const hint =
       `a member of another cluster, ${otherClusterId}, is running at ${address}; do not stop either until you know which is in use: ` +
-      `\`rollcall status --endpoints ${address}\` shows the other cluster`;
+      `${inlineCommand`rollcall status --endpoints ${address}`} shows the other cluster`;
     return { message: description, hint };
   }
   if (reachability === 'rejected')
@@ -379,7 +380,7 @@ export function findCertificateIssue(
 ): MemberIssue | undefined {
   const expiryText = describeCertificateExpiry(certificateExpiresAt, now);
   if (expiryText === undefined) return undefined;
-  const hint = `renew it, for example with \`rollcall cert member ${name} --renew\``;
+  const hint = `renew it, for example with ${inlineCommand`rollcall cert member ${name} --renew`}`;
   return { message: `its certificate ${expiryText}`, hint };
 }
 

@@ -1,4 +1,5 @@
 /** Formats the cluster's decisions about claims to the primary role, for the CLI and the UI. */
+import { inlineCommand } from '../lib/shell-quote.js';
 import type { Instance } from '../model/instance.js';
 import type { PrimaryStatus } from '../model/primary.js';
 
@@ -22,11 +23,12 @@ export function describeClaimHint(
   { service, id }: Pick<Instance, 'service' | 'id'>,
   status: Exclude<PrimaryStatus, 'current'>,
 ): string {
-  const action = status === 'standby' ? 'leave it' : `run \`rollcall promote ${service} --reset\``;
-  return `if a check decides the primary, ${action}; otherwise run \`rollcall promote ${service}/${id}\` if it has the latest data, or remove its tag`;
+  const action =
+    status === 'standby' ? 'leave it' : `run ${inlineCommand`rollcall promote ${service} --reset`}`;
+  return `if a check decides the primary, ${action}; otherwise run ${inlineCommand`rollcall promote ${service}/${id}`} if it has the latest data, or remove its tag`;
 }
 
 /** Says why no standby succeeds a primary that has gained the tag, and what to do about it. */
 export function describePinnedPrimary({ service, id }: Pick<Instance, 'service' | 'id'>): string {
-  return `${service}/${id} gained the primary tag last, and keeps the role even while it is DOWN: if a check decides the primary, run \`rollcall promote ${service} --reset\`; otherwise remove the tag from the others`;
+  return `${service}/${id} gained the primary tag last, and keeps the role even while it is DOWN: if a check decides the primary, run ${inlineCommand`rollcall promote ${service} --reset`}; otherwise remove the tag from the others`;
 }

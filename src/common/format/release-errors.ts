@@ -1,6 +1,8 @@
 /** The errors of a change to a split or a rollout. The CLI raises some of them while it waits. */
+
 import { listOldVersions } from '../catalog/rollout.js';
 import { formatVersionTag } from '../catalog/traffic-split.js';
+import { inlineCommand } from '../lib/shell-quote.js';
 import { RollcallError } from '../model/errors.js';
 import type { Split } from '../model/split.js';
 
@@ -21,7 +23,7 @@ export function requireRollout<R>(
   if (rollout !== undefined) return rollout;
   throw failedPrecondition(
     `${service} has no rollout`,
-    `run \`rollcall split ${service}\` to see whether traffic is split between two versions`,
+    `run ${inlineCommand`rollcall split ${service}`} to see whether traffic is split between two versions`,
   );
 }
 

@@ -1,4 +1,5 @@
 /** The warning about expiring tokens, shared by `status`, `doctor` and the web UI. */
+import { inlineCommand } from '../lib/shell-quote.js';
 import type { MemberStatusView } from '../rpc/response-views.js';
 import type { MemberIssue } from './member-health.js';
 import { count, describeDuration } from './units.js';
@@ -21,7 +22,7 @@ export function tokenWarning(status: TokenStatus): MemberIssue | undefined {
   const unlistedCount = expiringTokenCount - listedTokens.length;
   if (unlistedCount > 0) parts.push(`and ${count(unlistedCount, 'other')}`);
   const hint =
-    `rotate with \`${rotateCommand(firstToken.name)}\` and give the new token to its clients, ` +
+    `rotate with ${rotateCommand(firstToken.name)} and give the new token to its clients, ` +
     'or revoke a token that is no longer needed';
   return { message: parts.join(', '), hint };
 }
@@ -38,6 +39,6 @@ function describeExpiry(remainingMs: number): string {
  */
 function rotateCommand(name: string): string {
   const slash = name.indexOf('/');
-  const namespace = slash < 0 ? '' : ` --namespace ${name.slice(0, slash)}`;
-  return `rollcall${namespace} access token create ${name.slice(slash + 1)} --replace`;
+  const namespace = slash < 0 ? [] : ['--namespace', name.slice(0, slash)];
+  return inlineCommand`rollcall ${namespace} access token create ${name.slice(slash + 1)} --replace`;
 }

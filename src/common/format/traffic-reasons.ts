@@ -3,7 +3,7 @@
 import type { InstanceExplanation, TrafficExplanation, TrafficReason } from '../catalog/routing.js';
 import { formatVersionTag, getTagValue, hasVersion } from '../catalog/traffic-split.js';
 import { hasActiveVersion, isShared } from '../catalog/version-policy.js';
-import { shellQuote } from '../lib/shell-quote.js';
+import { inlineCommand } from '../lib/shell-quote.js';
 import { HOSTS_SERVICE } from '../model/host-checks.js';
 import type { Instance } from '../model/instance.js';
 import { toOriginalId } from '../model/regions.js';
@@ -101,7 +101,7 @@ export function toTrafficSentences(
 
 function run({ namespace }: TrafficContext, ...args: string[]): string {
   const flags = namespace ? ['--namespace', namespace] : [];
-  return `run \`rollcall ${[...args, ...flags].map(shellQuote).join(' ')}\``;
+  return `run ${inlineCommand`rollcall ${args} ${flags}`}`;
 }
 
 /** A copy has the state of its original, and only that one's region knows the cause. */

@@ -6,6 +6,7 @@ import { isCapacity, isRoutable, route } from '../catalog/routing.js';
 import { formatVersionTag, getSide, type Side } from '../catalog/traffic-split.js';
 import { getVersionPolicy, hasActiveVersion, withSplit } from '../catalog/version-policy.js';
 import { getNewVersionShare } from '../catalog/version-summary.js';
+import { inlineCommand } from '../lib/shell-quote.js';
 import type { Instance } from '../model/instance.js';
 import type { Split, VersionPolicy } from '../model/split.js';
 import { count } from './units.js';
@@ -29,7 +30,7 @@ export function describeSplit({ service, instances, settings }: ServiceInstances
   return [
     `${service}: ${deviation ?? describeWeight(split)}`,
     ...(deviation === undefined || pools.length > 1 ? pools : []),
-    ...(canEnd ? [`\`rollcall split ${service} --end\` ends the split`] : []),
+    ...(canEnd ? [`${inlineCommand`rollcall split ${service} --end`} ends the split`] : []),
   ];
 }
 

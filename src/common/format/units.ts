@@ -2,6 +2,8 @@
  * Parses and formats sizes, counts, durations and times. Sizes use multiples of 1024: 512, 10K,
  * 1.5M, 2GiB.
  */
+import { inlineCommand } from '../lib/shell-quote.js';
+
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 const UNIT_FACTOR = 1024;
 const SIZE_PATTERN = /^(\d+(?:\.\d+)?)\s*(?:([KMGT])(?:i?B)?|B)?$/i;
@@ -90,7 +92,9 @@ export function describeAge(time: number, now: number): string {
  */
 export function describeUntil(until: number, now: number, host?: string): string {
   if (until === 0)
-    return host ? `until \`rollcall undrain --host ${host}\`` : 'until `rollcall undrain`';
+    return host
+      ? `until ${inlineCommand`rollcall undrain --host ${host}`}`
+      : 'until `rollcall undrain`';
   const remainingText = until > now ? ` (${describeDuration(until - now)})` : '';
   return `until ${describeTime(until, now)}${remainingText}`;
 }

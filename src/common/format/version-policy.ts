@@ -9,7 +9,7 @@ import {
 import { hasActiveVersion } from '../catalog/version-policy.js';
 import { getNewVersionShare } from '../catalog/version-summary.js';
 import { groupBy } from '../lib/collections/group-by.js';
-import { shellQuote } from '../lib/shell-quote.js';
+import { inlineCommand, shellCommand } from '../lib/shell-quote.js';
 import type { Instance } from '../model/instance.js';
 import {
   isAboveWeight,
@@ -56,7 +56,7 @@ export function describeInactiveCause(
  */
 export function formatOpenApproval(service: string, tag: string): string {
   const version = formatVersionTag({ tag, value: 'VERSION' });
-  return `rollcall services set ${shellQuote(service)} --require-rollout ${shellQuote(version)}`;
+  return shellCommand`rollcall services set ${service} --require-rollout ${version}`;
 }
 
 /** Says which versions serve for lack of an approved one. There must be at least one. */
@@ -85,8 +85,8 @@ export function suggestShareRepair(service: string, summary: VersionSummary): st
   // rollout in progress, and with it the automatic rollback.
   const command =
     rolloutState === 'running' || rolloutState === 'paused'
-      ? `run \`rollcall rollout undo ${shellQuote(service)}\` and start the rollout again`
-      : `run \`rollcall split ${shellQuote(service)} ${shellQuote(version)} --weight ${weight}\``;
+      ? `run ${inlineCommand`rollcall rollout undo ${service}`} and start the rollout again`
+      : `run ${inlineCommand`rollcall split ${service} ${version} --weight ${weight}`}`;
   if (share < 100) return `the old version has no available instance; ${command}`;
   const start = 'start an instance of the old version, with a weight above 0';
   if (!requiresRollout || idle === 0) return start;

@@ -46,6 +46,9 @@ export const RESTORED_TIMEOUT_VERSION = 14;
 /** The cluster version from which a gain of the primary tag supersedes the former primary. */
 export const FORMER_PRIMARIES_VERSION = 14;
 
+/** The cluster version from which the command in a stored rejection is quoted for the shell. */
+export const QUOTED_HINTS_VERSION = 14;
+
 /** The newest cluster version that this build can read and write. */
 export const MAX_SUPPORTED_VERSION = FIRST_VERSION + VERSION_FEATURES.length - 1;
 

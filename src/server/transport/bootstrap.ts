@@ -12,6 +12,7 @@ import { PEER_PROTOCOL_RANGE } from '../../common/codec/peer-messages.js';
 import { exponentialDelayMs } from '../../common/lib/backoff.js';
 import type { Logger } from '../../common/lib/environment.js';
 import { formatHostPort } from '../../common/lib/net/address.js';
+import { shellQuote } from '../../common/lib/shell-quote.js';
 import {
   type ClusterEpoch,
   formatEpochToken,
@@ -283,7 +284,7 @@ export class ClusterBootstrap {
     if (clusterName === '' || clusterName === cluster) return;
     throw invalid(
       `${peerLabel} belongs to cluster ${clusterName}, but this member is configured for ${cluster}: ` +
-        `start it with --cluster ${clusterName} if it should be part of that cluster`,
+        `start it with --cluster ${shellQuote(clusterName)} if it should be part of that cluster`,
     );
   }
 
@@ -308,7 +309,7 @@ export class ClusterBootstrap {
       throw new RollcallError(
         'WRONG_CLUSTER',
         `the data directory is empty but the cluster already exists (${peerLabel} belongs to it); ` +
-          `add --join ${otherAddresses} to rejoin as a new member`,
+          `add --join ${shellQuote(otherAddresses)} to rejoin as a new member`,
       );
     }
     this.#clusters.record(clusterInfo, peerLabel);

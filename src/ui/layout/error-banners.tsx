@@ -6,6 +6,7 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { asSentence } from '../../common/format/sentence-case.js';
+import { splitInlineCode } from '../../common/lib/shell-quote.js';
 import { Command } from '../components/cli-command.js';
 import { Icon } from '../components/status-icons.js';
 import { Moment } from '../components/time-display.js';
@@ -140,7 +141,9 @@ function RequestErrorBanner({ error }: { readonly error: ApiError }) {
 
 /** Renders the parts of a member's message that are between backticks as code. */
 export function renderInlineCode(text: string): ComponentChildren {
-  return text.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>));
+  return splitInlineCode(text).map((part, i) =>
+    i % 2 === 0 ? part : <code key={part}>{part}</code>,
+  );
 }
 
 const isDismissed = signal(loadPreference('open') === 'noted');

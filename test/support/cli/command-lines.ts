@@ -51,7 +51,7 @@ function findInSource(source: string): CommandLine[] {
   const text = source
     .replace(/^\s*(?:\/\*|\*|\/\/).*$/gm, '')
     .replace(/['`] \+\n\s*['`]/g, '')
-    .replace(/\$\{\w+\.join\(' '\)\}/g, '…')
+    .replace(/\$\{(?:\w+\.join\(' '\)|\w*[fF]lags)\}/g, '…')
     .replace(/\$\{describeInstanceName\(\w+\)\}/g, '$X/$X')
     .replace(/\$\{(?![^{}]*(?:rollcall |formatCommand))[^{}]*\}/g, '$X');
   const quoted = text.matchAll(/(['"`])(?:npx )?rollcall ([a-z-].*?)\\?\1|<code>rollcall (.*?)</g);

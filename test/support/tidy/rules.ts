@@ -192,3 +192,22 @@ export function checkDocument(
     .map((target) => `${path}: links to ${target}, which is not there`);
   return [...title, ...broken];
 }
+
+/**
+ * Matches a command line up to its first interpolated value, unless a tag of shell-quote.ts starts
+ * it. A command opens a template or a pair of backticks, or follows a colon.
+ */
+const UNQUOTED_COMMAND = /(?:(?<!Command)`|: )(?:rollcall|chmod|chown) [\w /="-]*(?:\$\{|` \+$)/;
+/** Matches the texts that begin with the program's name, but are not commands. */
+const NOT_A_COMMAND = /`rollcall (?:render on |instance cache |\$\{side\})/;
+
+/** Finds commands in messages whose values are not quoted for the shell. */
+export function checkCommandQuoting(path: string, source: string): string[] {
+  return source
+    .split('\n')
+    .flatMap((line, i) =>
+      UNQUOTED_COMMAND.test(line) && !NOT_A_COMMAND.test(line)
+        ? `${path}:${i + 1}: use inlineCommand or shellCommand`
+        : [],
+    );
+}

@@ -13,7 +13,7 @@ test('after `services set` on an unknown service, the CLI suggests one command t
     field: { 'x-owner': 'ann', 'x-team': 'a' },
   };
   expect(formatUndoCommand('helo', allFlags)).toBe(
-    'rollcall services set helo --policy "" --minimum-healthy 0 --unset x-owner --unset x-team',
+    "rollcall services set helo --policy '' --minimum-healthy 0 --unset x-owner --unset x-team",
   );
   expect(formatUndoCommand('helo', { expect: 0, unset: ['x-owner'] })).toBeUndefined();
 });

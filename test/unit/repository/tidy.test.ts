@@ -18,6 +18,7 @@ import {
 } from '../../support/tidy/layers.js';
 import {
   checkBannedWords,
+  checkCommandQuoting,
   checkDocument,
   checkFileHeader,
   checkFileName,
@@ -134,6 +135,11 @@ describe('the repository', () => {
     );
     checkedSources.delete('test/unit/repository/tidy.test.ts');
     expect(runCheck(checkedSources, checkBannedWords)).toEqual([]);
+  });
+
+  test('every command in a message quotes its values for the shell', () => {
+    expect(runCheck(src, checkCommandQuoting)).toEqual([]);
+    expect(checkCommandQuoting('a.ts', `\`rollcall why \${service}\``)).toHaveLength(1);
   });
 
   test('no file has a vague name', () => {

@@ -3,6 +3,7 @@
  * rotation changes in the cluster. A file holds at most a copy of it, which may be outdated. Each
  * function returns the reason if it leaves a difference. Pure.
  */
+
 import type { DepartureView, Instance, OverrideView } from '../../../client/index.js';
 import { isClaimant } from '../../../common/catalog/roles.js';
 import {
@@ -10,6 +11,7 @@ import {
   REGION_MINIMUM_FIELD,
   REGIONS_FIELD,
 } from '../../../common/codec/balancing-fields.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import type { Host } from '../../../common/model/hosts.js';
 import { hasPrimaryTag, hasValuelessPrimaryTag } from '../../../common/model/primary.js';
 import { describeAuthor } from '../../instance-actions.js';
@@ -197,5 +199,5 @@ function escapesDrain(
 }
 
 function suggestUndrain({ service, id }: Instance): string {
-  return `run \`rollcall undrain ${service}/${id}\` once its server may get traffic`;
+  return `run ${inlineCommand`rollcall undrain ${service}/${id}`} once its server may get traffic`;
 }

@@ -1,6 +1,8 @@
 /** Computes the changes that make a cluster match the files, and rejects unsafe ones. Pure. */
+
 import type { AccessDecision, AccessRuleView } from '../../../client/index.js';
 import { count } from '../../../common/format/units.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { findIssuerName, isBuiltInRole, type Rule } from '../../../common/model/access.js';
 import {
   DEFAULT_NAMESPACE,
@@ -218,7 +220,7 @@ function checkNamespaceUnused(name: string, steps: readonly Step[], state: Clust
     sessions > 0 ? count(sessions, 'session') : `${count(nodes, 'node')} that files do not own`;
   throw new Failure(
     `cannot delete Namespace ${name}: it has ${usage}`,
-    `nothing was changed; keep it in the files, or stop its clients and run \`rollcall namespaces remove ${name} --recursive\``,
+    `nothing was changed; keep it in the files, or stop its clients and run ${inlineCommand`rollcall namespaces remove ${name} --recursive`}`,
   );
 }
 

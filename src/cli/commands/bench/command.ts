@@ -6,6 +6,7 @@
 import { readFile } from 'node:fs/promises';
 import type { MemberSummary } from '../../../client/index.js';
 import { count, describeSize } from '../../../common/format/units.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { isAbsentRole } from '../../../common/model/membership.js';
 import { readSystemLimit } from '../../../server/member/diagnostics/process-limits.js';
 import { type Command, withClient } from '../../command-helpers.js';
@@ -358,12 +359,15 @@ function checkLimits({ services, instances }: Scenario): void {
   const filesMax = getFileDescriptorLimit();
   if (filesMax !== undefined && requiredFileCount > filesMax) {
     const message = `the benchmark needs ${requiredFileCount} open files, but the limit is ${filesMax}`;
-    throw new Failure(message, `run \`ulimit -n ${requiredFileCount}\`, or use fewer instances`);
+    throw new Failure(
+      message,
+      `run ${inlineCommand`ulimit -n ${requiredFileCount}`}, or use fewer instances`,
+    );
   }
   const processesMax = readSystemLimit('Max processes');
   if (processesMax !== undefined && processesMax < PROCESSES_MIN) {
     const message = `the process limit of ${processesMax} is too low`;
-    throw new Failure(message, `raise it to at least \`ulimit -u ${PROCESSES_MIN}\``);
+    throw new Failure(message, `raise it to at least ${inlineCommand`ulimit -u ${PROCESSES_MIN}`}`);
   }
 }
 

@@ -28,6 +28,7 @@ import { describeHealth } from '../../../common/format/service-health.js';
 import { findStorageIssues } from '../../../common/format/storage-quota.js';
 import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
 import { count, describeDuration, describeSize } from '../../../common/format/units.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../common/model/limits.js';
 import { quorumSize } from '../../../common/model/membership.js';
 import type { StorageConsumer } from '../../../common/model/storage-quota.js';
@@ -219,7 +220,7 @@ function checkRollouts({ rollouts = [] }: ClusterDiagnostics): Finding[] {
       level: 'warning',
       subject: service,
       message: `the rollout of ${describeRolloutSummary(rollout)}`,
-      hint: `it continues once the cause is removed; \`rollcall rollout undo ${service}\` rolls it back`,
+      hint: `it continues once the cause is removed; ${inlineCommand`rollcall rollout undo ${service}`} rolls it back`,
     }));
 }
 
@@ -239,18 +240,18 @@ function checkLinks({ regions }: ClusterDiagnostics): Finding[] {
 
 function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
   if (reason === 'failed_over')
-    return `\`rollcall why ${service}\` shows the region, and the rule that selected it`;
+    return `${inlineCommand`rollcall why ${service}`} shows the region, and the rule that selected it`;
   if (reason === 'calls_failing')
-    return `\`rollcall traffic ${service}\` shows which instances fail`;
+    return `${inlineCommand`rollcall traffic ${service}`} shows which instances fail`;
   if (reason === 'no_primary' || reason === 'primary_conflict')
-    return `\`rollcall why ${service}\` shows the claims to the primary role; \`rollcall promote\` decides them, unless a check does`;
+    return `${inlineCommand`rollcall why ${service}`} shows the claims to the primary role; \`rollcall promote\` decides them, unless a check does`;
   if (reason === 'version_shortage')
-    return `\`rollcall instances ${service}\` shows which instances are held back; roll out their version, or start more of the active one`;
+    return `${inlineCommand`rollcall instances ${service}`} shows which instances are held back; roll out their version, or start more of the active one`;
   if (reason === 'not_ready' || reason === 'instances_down')
-    return `\`rollcall instances ${service}\` shows the instances that are not UP`;
+    return `${inlineCommand`rollcall instances ${service}`} shows the instances that are not UP`;
   return suspect === 0
-    ? `\`rollcall why ${service}\` shows which instances left, and why`
-    : `\`rollcall events\` shows what the suspects have in common; if they will not return, run \`rollcall deregister ${service} --suspects --reason TEXT\``;
+    ? `${inlineCommand`rollcall why ${service}`} shows which instances left, and why`
+    : `\`rollcall events\` shows what the suspects have in common; if they will not return, run ${inlineCommand`rollcall deregister ${service} --suspects --reason TEXT`}`;
 }
 
 /**
@@ -527,7 +528,7 @@ function checkFileDescriptors({
 }: MemberDiagnostics): MachineFinding[] {
   if (max === undefined) return [];
   const recommendedLimit = CONNECTIONS_MAX + DESCRIPTORS_RESERVED;
-  const raiseLimitHint = `raise the limit to ${recommendedLimit}: \`LimitNOFILE=${recommendedLimit}\` in its systemd unit, or \`ulimit -n ${recommendedLimit}\``;
+  const raiseLimitHint = `raise the limit to ${recommendedLimit}: \`LimitNOFILE=${recommendedLimit}\` in its systemd unit, or ${inlineCommand`ulimit -n ${recommendedLimit}`}`;
   if (open * 100 >= max * FULL_PERCENT) {
     const message = `it uses ${open} of its ${max} file descriptors`;
     return [{ check: 'files', level: 'broken', message, hint: raiseLimitHint }];

@@ -2,6 +2,7 @@
  * Stores the tokens of `rollcall login` for a context, and renews them. The ID token also has a
  * file of its own, which clients read as ROLLCALL_TOKEN_FILE and reload when it changes.
  */
+
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +14,7 @@ import {
   PRIVATE_DIR_MODE,
   PRIVATE_FILE_MODE,
 } from '../../../common/lib/fs/directories.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import type { SignInProvider } from '../../../common/model/access.js';
 import { type OidcTokens, renewTokens } from '../../../common/security/auth/oidc-client.js';
 import { OIDC_REQUEST_MS_MAX } from '../../../common/security/limits.js';
@@ -67,7 +69,9 @@ export async function useSignIn(context: string): Promise<void> {
       const { expiresAt = warnedExpiry } = readSignIn(dir) ?? {};
       if (expiresAt > wallMs() || expiresAt === warnedExpiry) return;
       warnedExpiry = expiresAt;
-      note(`the sign-in has expired (${message}): run \`rollcall login --context ${context}\``);
+      note(
+        `the sign-in has expired (${message}): run ${inlineCommand`rollcall login --context ${context}`}`,
+      );
     });
     setTimeout(keepRenewed, RENEWAL_CHECK_INTERVAL_MS).unref();
   };

@@ -1,5 +1,6 @@
 /** Lists what a running Consul has that a migration to Rollcall does not carry over. */
 
+import { shellQuote } from '../../../common/lib/shell-quote.js';
 import { isRollcallError, messageWithoutCode } from '../../../common/model/errors.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import { CHECKS_PER_INSTANCE_MAX } from '../../../common/model/limits.js';
@@ -36,7 +37,7 @@ export async function listConsulGaps(
     'catalog/datacenters',
     (name) =>
       name !== 'dc1' &&
-      `datacenter ${name}: start its cluster with --region ${name.toLowerCase()}; only services can be read from other regions`,
+      `datacenter ${name}: start its cluster with --region ${shellQuote(name.toLowerCase())}; only services can be read from other regions`,
   );
   await inspect(
     'session/list',

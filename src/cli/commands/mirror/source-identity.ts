@@ -3,8 +3,10 @@
  * may not read, so an absent instance has left only if the confirmed identity finds it absent. The
  * record is in the cluster, so that it also applies to a restarted mirror and to a standby.
  */
+
 import { createHash } from 'node:crypto';
 import type { Client } from '../../../client/index.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { isRollcallError } from '../../../common/model/errors.js';
 import { Failure } from '../../errors.js';
 import { note, printable, printText } from '../../output.js';
@@ -54,7 +56,7 @@ export class IdentityGuard {
     const confirmed = await readText(client, confirmedPath);
     if (confirmed === undefined) await client.create(confirmedPath, identity);
     if (confirmed === undefined || confirmed === identity) return undefined;
-    return `the mirror now reads ${identity}, instead of ${confirmed}; restore that, or run \`rollcall mirror confirm --as ${this.#tag}\``;
+    return `the mirror now reads ${identity}, instead of ${confirmed}; restore that, or run ${inlineCommand`rollcall mirror confirm --as ${this.#tag}`}`;
   }
 }
 

@@ -7,6 +7,7 @@ import { createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type * as api from '../../../client/index.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { mapRegistrationFields, type RegistrationFields } from '../../../common/model/instance.js';
 import { UsageError } from '../../errors.js';
 import { probeConnection } from '../../hints/connection-failure.js';
@@ -100,7 +101,7 @@ export function validateFlagCombination({ service, commandLine, flags }: Registe
   if (isWrapped && flags.static) {
     throw new UsageError(
       '--static cannot be combined with a COMMAND',
-      `run \`rollcall register ${service} --port N --static\``,
+      `run ${inlineCommand`rollcall register ${service} --port N --static`}`,
     );
   }
   if (flags.state !== undefined && (isWrapped || flags.check !== undefined)) {
@@ -119,7 +120,7 @@ export async function choosePort({
   const message = flags.port === 'auto' ? '--port auto needs a COMMAND' : 'missing port';
   throw new UsageError(
     message,
-    `add --port N, or a command: \`rollcall register ${service} -- COMMAND\``,
+    `add --port N, or a command: ${inlineCommand`rollcall register ${service} -- COMMAND`}`,
   );
 }
 

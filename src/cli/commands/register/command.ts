@@ -9,6 +9,7 @@ import type { InternalClient } from '../../../client/api/internal.js';
 import type { Client, Instance, InstancePatch, Registration } from '../../../client/index.js';
 import { systemHostNetwork } from '../../../client/registration/address/host-network.js';
 import { isLoopback } from '../../../common/lib/net/address.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { systemTime } from '../../../common/lib/time/system-clock.js';
 import { withTimeout } from '../../../common/lib/time/timeout.js';
 import { isRollcallError, messageWithoutCode } from '../../../common/model/errors.js';
@@ -180,7 +181,7 @@ async function registerExistingServer(
   const isStatic = options.static === true;
   if (!isStatic || reportHealth !== undefined)
     return keepRegistered(registration, isStatic, reportHealth);
-  const hint = `\`rollcall deregister ${service}/${registration.id}\``;
+  const hint = inlineCommand`rollcall deregister ${service}/${registration.id}`;
   printLine(`${describeRegistered(registration)}; stays until ${hint}`);
 }
 
@@ -231,7 +232,7 @@ async function keepRegistered(
   removeSignalHandlers();
   const { service, id } = registration;
   if (registration.signal.aborted) {
-    const hint = `see \`rollcall why ${service}/${id}\``;
+    const hint = `see ${inlineCommand`rollcall why ${service}/${id}`}`;
     throw new Failure(`${service}/${id} ${describeEnd(registration)}`, hint);
   }
   if (isStatic && registration.state !== 'REPLACED')

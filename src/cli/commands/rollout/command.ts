@@ -26,6 +26,7 @@ import { describeRollout } from '../../../common/format/instance-counts.js';
 import { requireRollout } from '../../../common/format/release-errors.js';
 import { describeDuration, describeTime } from '../../../common/format/units.js';
 import { suggestShareRepair } from '../../../common/format/version-policy.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { HOOK_MS_DEFAULT } from '../../../common/model/client-limits.js';
 import { isRollcallError } from '../../../common/model/errors.js';
 import { LOCAL_ONLY } from '../../../common/model/regions.js';
@@ -366,10 +367,10 @@ async function displayProgress(
 }
 
 function describeDetached(service: string, { requiresVerify }: RolloutStatus): string {
-  const undo = `\`rollcall rollout undo ${service}\` rolls it back`;
+  const undo = `${inlineCommand`rollcall rollout undo ${service}`} rolls it back`;
   return requiresVerify
-    ? `the rollout continues in the cluster, but advances only while a process verifies it: \`rollcall rollout resume ${service} --verify COMMAND\` does that, and ${undo}`
-    : `the rollout continues in the cluster: \`rollcall rollout wait ${service}\` waits for it, and ${undo}`;
+    ? `the rollout continues in the cluster, but advances only while a process verifies it: ${inlineCommand`rollcall rollout resume ${service} --verify COMMAND`} does that, and ${undo}`
+    : `the rollout continues in the cluster: ${inlineCommand`rollcall rollout wait ${service}`} waits for it, and ${undo}`;
 }
 
 async function reportOutcome(
@@ -379,7 +380,7 @@ async function reportOutcome(
 ): Promise<void> {
   if (rollout === undefined) throw createReplacedError(service);
   if (rollout.state === 'done') return printRollout(client, service, rollout);
-  const resultsHint = `\`rollcall traffic ${service}\` shows the results of each instance, and \`rollcall why ${service}\` the failed checks and crashes`;
+  const resultsHint = `${inlineCommand`rollcall traffic ${service}`} shows the results of each instance, and ${inlineCommand`rollcall why ${service}`} the failed checks and crashes`;
   throw new Failure(
     `${service}: ${describeRollout(rollout)}`,
     rollout.requiresVerify ? `see the output of the --verify command; ${resultsHint}` : resultsHint,

@@ -7,6 +7,7 @@ import { summarizeVersions } from '../../../common/catalog/version-summary.js';
 import { describeRollout } from '../../../common/format/instance-counts.js';
 import { createUndoRefusal } from '../../../common/format/release-errors.js';
 import type { Time } from '../../../common/lib/environment.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { sleep } from '../../../common/lib/time/timeout.js';
 import { isRollcallError } from '../../../common/model/errors.js';
 import { LOCAL_ONLY } from '../../../common/model/regions.js';
@@ -101,7 +102,7 @@ export async function waitForUndo(
 export function createReplacedError(service: string): Failure {
   return new Failure(
     `a manual split, another rollout or a restore has replaced this rollout of ${service}`,
-    `see \`rollcall split ${service}\``,
+    `see ${inlineCommand`rollcall split ${service}`}`,
   );
 }
 

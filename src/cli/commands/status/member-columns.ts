@@ -21,6 +21,7 @@ import {
   describeLocalRouting,
   describeVersionSummary,
 } from '../../../common/format/version-policy.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import type { ServiceRollout } from '../../../common/model/rollout.js';
 import type { DrainedRegistration, ServicesStatus } from '../../cluster-status.js';
 import { type Column, paint, paintRole, printable } from '../../output.js';
@@ -111,8 +112,8 @@ export function describeClaims({ superseded = [], pinned = [] }: ServicesStatus)
 /** Returns one line for each instance that registered into a drain, with the command that ends it. */
 export function describeRegisteredIntoDrain(instances: readonly DrainedRegistration[]): string[] {
   const lines = instances.map(({ service, id, host }) => {
-    const target = host === null ? `${service}/${id}` : `--host ${host}`;
-    return `${service}/${id} registered into a drain; end that with \`rollcall undrain ${target}\``;
+    const target = host === null ? `${service}/${id}` : ['--host', host];
+    return `${service}/${id} registered into a drain; end that with ${inlineCommand`rollcall undrain ${target}`}`;
   });
   return limitLines(lines, 'instance');
 }

@@ -6,6 +6,7 @@
 import { auditInfo } from '../../../client/admin/audit-actor.js';
 import type { Client, NodeVersion, Transaction } from '../../../client/index.js';
 import { count, describeSize, describeTime } from '../../../common/format/units.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { isRollcallError } from '../../../common/model/errors.js';
 import type { Command, Flags } from '../../command-helpers.js';
 import { Failure } from '../../errors.js';
@@ -128,7 +129,7 @@ async function purgeHistory(
     ]);
   } catch (error) {
     if (!isRollcallError(error, 'NO_NODE')) throw error;
-    const hint = `list the retained values with \`rollcall tree history ${path}\``;
+    const hint = `list the retained values with ${inlineCommand`rollcall tree history ${path}`}`;
     throw new Failure(`nothing to erase: ${error.message}`, hint);
   }
 }
@@ -279,7 +280,7 @@ function buildReplaceTransaction(path: string, { data }: NodeVersion, { revision
 function buildCreateTransaction(path: string, { data, acl }: NodeVersion) {
   const isRedacted = acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
   if (isRedacted) {
-    const hint = `create it with \`rollcall tree create ${path} --acl …\`, then restore the value`;
+    const hint = `create it with ${inlineCommand`rollcall tree create ${path} --acl …`}, then restore the value`;
     throw new Failure(`${path} had an ACL that you are not permitted to read in full`, hint);
   }
   return (transaction: Transaction) => transaction.create(path, data, { acl });

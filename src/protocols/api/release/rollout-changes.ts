@@ -41,6 +41,7 @@ import { count } from '../../../common/format/units.js';
 import { describeUnapproved, formatOpenApproval } from '../../../common/format/version-policy.js';
 import type * as wire from '../../../common/gen/index.js';
 import { unreachable } from '../../../common/lib/assert.js';
+import { inlineCommand, shellQuote } from '../../../common/lib/shell-quote.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import type { Release, RolloutChange, RolloutPlan } from '../../../common/model/release.js';
 import { type Baseline, isRolloutFinished, type Rollout } from '../../../common/model/rollout.js';
@@ -232,7 +233,7 @@ function checkNotRedeployed(
   const version = formatVersionTag(split);
   throw failedPrecondition(
     `the rollout of ${version} was already rolled back, but its split no longer applies, and it receives traffic again`,
-    `run \`rollcall split ${service} ${version} --weight 0\` to move the traffic to another version`,
+    `run ${inlineCommand`rollcall split ${service} ${version} --weight 0`} to move the traffic to another version`,
   );
 }
 
@@ -256,7 +257,7 @@ function findCurrentVersion({ service, instances, settings }: ServiceInstances):
   if (values.length !== 1)
     throw failedPrecondition(
       `cannot tell the current version of ${service}: ${count(values.length, 'version')} receive traffic`,
-      `name it, as in --require-rollout ${tag}=VERSION`,
+      `name it, as in --require-rollout ${shellQuote(`${tag}=VERSION`)}`,
     );
   if (canNameVersion(values[0]!)) return { tag, value: values[0]! };
   throw new RollcallError(

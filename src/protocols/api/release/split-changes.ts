@@ -22,6 +22,7 @@ import {
 } from '../../../common/format/traffic-split.js';
 import { count } from '../../../common/format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../../common/lib/did-you-mean.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import type { SplitChange } from '../../../common/model/release.js';
 import { isRolloutFinished } from '../../../common/model/rollout.js';
@@ -94,7 +95,7 @@ export function checkNoOtherRollout(
   const { split } = rollout;
   if (formatVersionTag(split) === version) return;
   const message = `${service} already has a rollout of ${formatVersionTag(split)} in progress, at ${split.weight} %`;
-  const hint = `wait for it to finish, or roll it back with \`rollcall rollout undo ${service}\``;
+  const hint = `wait for it to finish, or roll it back with ${inlineCommand`rollcall rollout undo ${service}`}`;
   throw failedPrecondition(message, hint);
 }
 
@@ -105,7 +106,7 @@ export function checkVersionIsUp({ service, instances }: ServiceInstances, split
   const versionInstances = instances.filter((instance) => isNewVersion(instance, split));
   if (versionInstances.some(isCapacity)) return;
   const versionTag = formatVersionTag(split);
-  const hint = `see \`rollcall instances ${service} -o wide\``;
+  const hint = `see ${inlineCommand`rollcall instances ${service} -o wide`}`;
   if (versionInstances.length > 0)
     throw failedPrecondition(`no instance of ${service} with the tag ${versionTag} is UP`, hint);
   const message = `no instance of ${service} has the tag ${versionTag}`;
@@ -121,7 +122,7 @@ export function checkVersionIsUp({ service, instances }: ServiceInstances, split
   const versionList =
     otherVersions.slice(0, LISTED_TAGS_MAX).join(', ') +
     (otherVersions.length > LISTED_TAGS_MAX ? ', …' : '');
-  const startHint = `run \`rollcall split ${service} ${versionTag} --weight 0\` so that the version gets no traffic yet, then start an instance of it`;
+  const startHint = `run ${inlineCommand`rollcall split ${service} ${versionTag} --weight 0`} so that the version gets no traffic yet, then start an instance of it`;
   throw failedPrecondition(`${message}; its instances have ${versionList}`, startHint);
 }
 
@@ -141,7 +142,7 @@ function checkSplitCanEnd(
   const [name, { weight }] = [formatVersionTag(split), split];
   if (sides !== undefined) {
     const message = `${service} is still split: ${weight} % of its users are on ${name}`;
-    const hint = `finish that split first: \`rollcall split ${service} ${name} --weight 100\`, or \`--weight 0\``;
+    const hint = `finish that split first: ${inlineCommand`rollcall split ${service} ${name} --weight 100`}, or \`--weight 0\``;
     throw failedPrecondition(message, hint);
   }
   const nextPolicy = getVersionPolicy(withSplit(release, nextSplit));

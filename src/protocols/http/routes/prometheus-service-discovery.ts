@@ -10,6 +10,7 @@ import {
   receivesTraffic,
 } from '../../../common/catalog/routing.js';
 import { getVersionPolicy } from '../../../common/catalog/version-policy.js';
+import { validateAddress } from '../../../common/codec/instance-address.js';
 import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import { hasPort, type Instance } from '../../../common/model/instance.js';
@@ -59,9 +60,16 @@ export async function listTargets(
   return send(c, body.length === 0 ? '[]\n' : ['[\n', body, '\n]\n'], headers);
 }
 
-/** Each region scrapes its own instances, also during a failover. */
+/**
+ * Each region scrapes its own instances, also during a failover. A direct write to an instance's
+ * node can store any text as its address.
+ */
 function isTarget(instance: Instance): boolean {
-  return instance.region === undefined && hasPort(instance);
+  return (
+    instance.region === undefined &&
+    hasPort(instance) &&
+    validateAddress(instance.address) === undefined
+  );
 }
 
 interface Service {

@@ -8,6 +8,7 @@
  * successor is promoted.
  */
 
+import { inlineCommand, shellQuote } from '../../../common/lib/shell-quote.js';
 import type { ClusterEpoch } from '../../../common/model/cluster-epoch.js';
 import { type ErrorCode, RollcallError } from '../../../common/model/errors.js';
 import type { MemberId } from '../../../common/model/id-types.js';
@@ -99,7 +100,7 @@ function planDuringReplacement(
 
 function planAdd(cluster: ClusterView, name: string, matches: readonly ConfiguredMember[]): Plan {
   if (matches.length > 0) {
-    const startHint = `start it on an empty directory with --join ${formatVoterAddresses(cluster)}`;
+    const startHint = `start it on an empty directory with --join ${shellQuote(formatVoterAddresses(cluster))}`;
     return rejectedPlan(
       'ID_IN_USE',
       `${name} is already a member: if its disk is lost, ${startHint}`,
@@ -107,10 +108,10 @@ function planAdd(cluster: ClusterView, name: string, matches: readonly Configure
   }
   const member = cluster.findBarredJoiner(name);
   if (member !== undefined) return planLearner(cluster, member);
-  const startHint = `rollcall serve --name ${name} --data-dir DIR --join ${formatVoterAddresses(cluster)}`;
+  const startHint = inlineCommand`rollcall serve --name ${name} --data-dir DIR --join ${formatVoterAddresses(cluster)}`;
   return rejectedPlan(
     'INVALID_ARGUMENT',
-    `no process is waiting to join as ${name}: first start it on an empty directory with \`${startHint}\``,
+    `no process is waiting to join as ${name}: first start it on an empty directory with ${startHint}`,
   );
 }
 
@@ -224,7 +225,7 @@ export function planJoin(cluster: ClusterView, member: ConfiguredMember): Plan {
   if (barred.includes(name))
     return rejectedPlan(
       'DENIED',
-      `${name} was removed by an operator: run \`rollcall members add ${name}\` to let it rejoin`,
+      `${name} was removed by an operator: run ${inlineCommand`rollcall members add ${name}`} to let it rejoin`,
     );
   return planLearner(cluster, member);
 }

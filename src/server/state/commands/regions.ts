@@ -1,7 +1,10 @@
 /** Applies the commands of regions (`model/regions.ts`). They are the only ones that write copies. */
+
 import { decodeHostPort } from '../../../common/codec/instance.js';
 import type { ImportRow } from '../../../common/codec/regions.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { toAnnotations } from '../../../common/model/annotations.js';
+import { QUOTED_HINTS_VERSION } from '../../../common/model/cluster-version.js';
 import type { Outcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
 import { EMPTY_EXTENSION } from '../../../common/model/extension-changes.js';
 import { NO_SESSION } from '../../../common/model/id-types.js';
@@ -112,11 +115,17 @@ function removeImports(
     const service = state.nodes.get(toServicePath(row));
     return service && readRegionPolicy(state, service)?.regions.includes(row.region);
   });
-  if (needed !== undefined)
+  if (needed !== undefined) {
+    // A session stores the rejection, so members of both versions must write the same text.
+    const command =
+      state.version.current >= QUOTED_HINTS_VERSION
+        ? inlineCommand`rollcall services set ${needed.service} --regions ""`
+        : '`rollcall services set $S --regions ""`'.replace('$S', () => needed.service);
     return rejected(
       'INVALID_ARGUMENT',
-      `${needed.service} has ${needed.region} among its regions, so it must stay imported: change that setting first, or turn failover off with \`rollcall services set ${needed.service} --regions ""\``,
+      `${needed.service} has ${needed.region} among its regions, so it must stay imported: change that setting first, or turn failover off with ${command}`,
     );
+  }
   for (const row of rows) {
     for (const node of state.regions.listNodes(row)) context.delete(node, 'operator');
     state.regions.imports.remove(row);

@@ -68,6 +68,16 @@ test('polling by Prometheus does not increase how long a draining instance must 
   expect(body.drainWaitMs).toBe(250);
 });
 
+test('an instance with an invalid address is not a target', async () => {
+  await registerTtl('odd/valid', { address: '10.0.0.1', port: 80 });
+  for (const [id, address] of ['a b', 'host/path?', 'user@host', '0.0.0.0'].entries()) {
+    const body = JSON.stringify({ name: 'odd', id: String(id), address, port: 80 });
+    await http.request(`/nodes/services/odd/${id}`, { method: 'PUT', body });
+  }
+  expect((await http.request('/services/odd')).body.instances).toHaveLength(5);
+  expect(allTargets((await http.request('/prometheus?service=odd')).body)).toEqual(['10.0.0.1:80']);
+});
+
 test('/prometheus rejects an invalid service name with 400', async () => {
   expect(await http.request('/prometheus?service=a%2Fb')).toMatchObject({ status: 400 });
 });
