@@ -4,7 +4,15 @@ import { readFileSync } from 'node:fs';
 export const REGRESSION_SEEDS_FILE = 'test/regression-seeds.txt';
 
 /** The scenarios of the simulator. `default` is the one that runs without `--scenario`. */
-export const SCENARIOS = ['default', 'checks', 'rollouts', 'storm', 'lost-writes', 'operations'];
+export const SCENARIOS = [
+  'default',
+  'checks',
+  'rollouts',
+  'storm',
+  'lost-writes',
+  'operations',
+  'upgrade',
+];
 
 /**
  * Throws on a line that no tier would run.

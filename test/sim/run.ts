@@ -4,6 +4,7 @@
  * time.
  */
 import { encodeBody } from '../../src/common/codec/command.js';
+import { FIRST_VERSION } from '../../src/common/model/cluster-version.js';
 import { QUIET_MS_MAX } from '../../src/common/model/stream-liveness.js';
 import { sliceHistoryForEra } from './checkers/eras.js';
 import { checkHistory } from './checkers/index.js';
@@ -21,6 +22,7 @@ import type { SimMember } from './sim-member.js';
 import { StormSimulation } from './storm/simulation.js';
 import { drawCheckSwarm, drawRolloutSwarm, drawSwarm, type Swarm } from './swarm.js';
 import { Trace, traceHistory } from './trace.js';
+import { upgradeDuring } from './upgrading.js';
 import { World } from './world.js';
 
 export interface RunResult {
@@ -38,9 +40,12 @@ export interface RunResult {
  * `rollouts`: callers of split services, with enough time for a rollout to take several steps.
  * `storm`: a large fleet on members with limited CPU, with phases of its own. `lost-writes`:
  * disks that lose synced writes, with checks of their own. `operations`: deploys, faults and
- * commands, whose effects on calls are compared with a ground truth.
+ * commands, whose effects on calls are compared with a ground truth. `upgrade`: one of
+ * `UPGRADED_SCENARIOS`, on a cluster that starts at the first cluster version and is upgraded.
  */
-export type Scenario = 'checks' | 'rollouts' | 'storm' | 'lost-writes' | 'operations';
+export type Scenario = 'checks' | 'rollouts' | 'storm' | 'lost-writes' | 'operations' | 'upgrade';
+
+const UPGRADED_SCENARIOS = [undefined, 'checks', 'rollouts', 'operations'] as const;
 
 export interface RunOptions {
   readonly seed: number;
@@ -100,13 +105,20 @@ export function formatReplayCommand(seed: number, scenario?: Scenario): string {
   return `npm run simulate -- --seed ${seed}${scenarioFlag}`;
 }
 
-export async function runSeed(options: RunOptions): Promise<RunResult> {
+export function runSeed(options: RunOptions): Promise<RunResult> {
+  if (options.scenario !== 'upgrade') return runSimulation(options, false);
+  const scenario = UPGRADED_SCENARIOS[options.seed % UPGRADED_SCENARIOS.length];
+  return runSimulation({ ...options, scenario }, true);
+}
+
+async function runSimulation(options: RunOptions, upgrades: boolean): Promise<RunResult> {
   if (options.scenario === 'operations') {
     // The other scenarios do not load the CLI, the agent and the protocol adapters.
     const { runGeneratedScenario } = await import('./scenario/run-seed.js');
     const { cluster, operations } = await runGeneratedScenario(
       options.seed,
       !options.skipsShrinking,
+      upgrades,
     );
     return summarize(cluster, operations);
   }
@@ -117,7 +129,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const isStorm = options.scenario === 'storm';
   const cluster = await (isStorm
     ? new StormSimulation(options.seed)
-    : new Simulation(options)
+    : new Simulation(options, upgrades)
   ).run();
   return summarize(cluster, cluster.recorder.operations);
 }
@@ -164,9 +176,10 @@ class Simulation {
   #whiteBoxChecks: readonly StepCheck[];
   #nemeses: readonly Nemesis[];
 
-  constructor(options: RunOptions) {
+  constructor(options: RunOptions, upgrades: boolean) {
     const world = new World(options.seed);
-    const { swarm, fleets } = drawSetup(world, options.scenario);
+    const { swarm: drawnSwarm, fleets } = drawSetup(world, options.scenario);
+    const swarm = upgrades ? { ...drawnSwarm, initialVersion: FIRST_VERSION } : drawnSwarm;
     const cluster = new SimulatedCluster(world, swarm);
     this.#options = options;
     this.#swarm = swarm;
@@ -343,6 +356,8 @@ class Simulation {
   async #runFaultPhase(): Promise<void> {
     const stops = this.#populations.map((population) => population.start());
     for (const nemesis of this.#nemeses) stops.push(nemesis.start());
+    if (this.#swarm.initialVersion !== undefined)
+      upgradeDuring(this.#cluster, this.#options.faultyMs);
     await this.#advance(this.#options.faultyMs);
     for (const stop of stops) stop();
   }

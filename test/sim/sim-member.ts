@@ -51,6 +51,8 @@ export interface SimMemberOptions {
   readonly network: MemoryNetwork;
   readonly world: World;
   readonly tuning: Tuning;
+  /** The cluster version of a new cluster. By default, it is the newest that the build supports. */
+  readonly initialVersion?: number | undefined;
   /** Longest time that a disk operation takes. */
   readonly diskDelayMsMax: number;
   readonly raftLimits?: RaftLimits;
@@ -412,7 +414,7 @@ export class SimMember {
       memberId: id,
       clusterEpoch: restored?.clusterEpoch ?? initialEpoch(this.clusterId),
       initialConfiguration: configuration,
-      version: tuning.maxSupportedVersion,
+      version: this.#options.initialVersion ?? tuning.maxSupportedVersion,
       boot: 1,
     };
     if (storage.identity !== undefined) return storage;

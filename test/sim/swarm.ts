@@ -11,6 +11,7 @@ import type { SeededRandom, World } from './world.js';
 export interface Swarm {
   readonly members: number;
   readonly tuning: Tuning;
+  readonly initialVersion?: number | undefined;
   readonly raftLimits: RaftLimits;
   readonly storage: StorageSizes;
   /** Longest time that a disk operation takes. */

@@ -25,6 +25,8 @@ Simulates one cluster per seed in virtual time. Exits with 1 if a seed violates 
                 truncate logs, restore old disk copies, and start members with a wrong clock
   --scenario operations
                 run deploys, faults and commands, and check where the callers' calls go
+  --scenario upgrade
+                run the default, checks, rollouts and operations across a cluster upgrade
   --seed S      run one seed twice and compare the runs; set SIM_SHOW=1 to print member logs
 `;
 

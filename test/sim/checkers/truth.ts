@@ -25,7 +25,7 @@ import { ValueHistoryChecker } from './value-history.js';
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
 export class TruthLog {
-  readonly tree = Tree.createForNewCluster(MAX_SUPPORTED_VERSION, {});
+  readonly tree: Tree;
   /** The revision at which each ended session ended, by session ID. */
   readonly ended = new Map<number, number>();
   readonly #reportViolation: ReportViolation;
@@ -40,7 +40,8 @@ export class TruthLog {
    */
   #timestampedCount = 0;
 
-  constructor(reportViolation: ReportViolation) {
+  constructor(reportViolation: ReportViolation, initialVersion = MAX_SUPPORTED_VERSION) {
+    this.tree = Tree.createForNewCluster(initialVersion, {});
     this.#reportViolation = reportViolation;
     this.#valueHistoryCheck = new ValueHistoryChecker(this.tree, reportViolation);
     this.#digests.push(this.tree.digest());

@@ -140,6 +140,8 @@ export interface Scenario {
   readonly seed: number;
   /** If true, access rules are enforced, and every program has a token. */
   readonly isSecured: boolean;
+  /** If set, each cluster has the first cluster version until `rollcall upgrade` at this time. */
+  readonly upgradeAtMs?: number;
   /** They exist before time 0. Each of their regions has its own members, hosts and tokens. */
   readonly links?: readonly LinkSpec[];
   /** In order of time. */

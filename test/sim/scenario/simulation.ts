@@ -115,12 +115,20 @@ async function enforceAccessRules(
   await run('mode enforce --allow-unauthenticated-peers');
 }
 
+async function upgrade({ operator, world }: System): Promise<void> {
+  const { outcome, error } = await operator.run('upgrade');
+  if (outcome !== 'ok') throw new Error(`rollcall upgrade has failed: ${error}`);
+  world.count('upgrade');
+}
+
 /** Starts each step at its time, inspects at each quiet point, and ends with the last of those. */
 async function runSteps(system: System, scenario: Scenario): Promise<void> {
   const { world, truth } = system;
   const steps = scenario.steps.filter(({ region = HOME_REGION }) => region === truth.region);
   let remaining = steps.length;
   let changeCount = 0;
+  if (scenario.upgradeAtMs !== undefined)
+    world.schedule(scenario.upgradeAtMs, () => system.run.spawn(upgrade(system)));
   for (const step of steps)
     world.schedule(step.atMs, () => {
       trace(world, `>>> ${system.prefix}${describeOperation(step)}`);

@@ -67,7 +67,7 @@ export class WhiteBoxChecker implements StepCheck {
     const { problem: reportViolation, world, members, initialMembers } = cluster;
     const entries = new EntryRegistry(reportViolation);
     this.#cluster = cluster;
-    this.truth = new TruthLog(reportViolation);
+    this.truth = new TruthLog(reportViolation, cluster.swarm.initialVersion);
     this.committed = new CommittedLog(entries, reportViolation);
     const onElected = () => world.count('elections');
     this.#leaders = new ElectionChecker(this.committed, reportViolation, onElected);

@@ -1,5 +1,6 @@
 /** Everything that runs in one region of a scenario, beside the ground truth that describes it. */
 
+import { FIRST_VERSION } from '../../../../src/common/model/cluster-version.js';
 import { asClusterId } from '../../../../src/common/model/id-types.js';
 import { SimulatedCluster } from '../../cluster.js';
 import { drawOperationsSwarm } from '../../swarm.js';
@@ -52,7 +53,7 @@ export class System {
   /** The function that restores the latest backup. */
   restoreBackup: (() => Promise<void>) | undefined;
 
-  constructor(run: Run, region: Region, { isSecured, links }: Scenario) {
+  constructor(run: Run, region: Region, { isSecured, links, upgradeAtMs }: Scenario) {
     const { world } = run;
     this.run = run;
     this.prefix = links?.length ? `${region}: ` : '';
@@ -61,7 +62,8 @@ export class System {
     const swarm = drawOperationsSwarm(world);
     const tuning = { ...swarm.tuning, splitExpiryMs: SPLIT_EXPIRY_MS };
     const clusterId = asClusterId((0xc + REGIONS.indexOf(region)).toString(16).repeat(32));
-    this.cluster = new SimulatedCluster(world, { ...swarm, tuning }, clusterId);
+    const initialVersion = upgradeAtMs === undefined ? undefined : FIRST_VERSION;
+    this.cluster = new SimulatedCluster(world, { ...swarm, tuning, initialVersion }, clusterId);
     this.truth = new Truth(() => world.nowMs(), region);
     this.members = new Members(this.cluster, this.truth);
     this.operator = new Operator({
