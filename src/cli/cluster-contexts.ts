@@ -4,20 +4,24 @@
  * goes to a cluster that the user did not name.
  */
 
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { isJsonObject } from '../common/codec/untrusted-json.js';
 import { findSimilarNames, formatDidYouMean } from '../common/lib/did-you-mean.js';
+import { InvalidFileError } from '../common/lib/file-text.js';
 import { writeFileAtomic } from '../common/lib/fs/atomic-write.js';
 import {
   makeDirectory,
   PRIVATE_DIR_MODE,
   PRIVATE_FILE_MODE,
 } from '../common/lib/fs/directories.js';
+import { readTextFile } from '../common/lib/fs/read-text-file.js';
 import { shellCommand } from '../common/lib/shell-quote.js';
 import { getCommandDeps } from './command-deps.js';
 import { type Command, type Flags, getExplicitEndpoints } from './command-helpers.js';
 import { type Exit, Failure, UsageError } from './errors.js';
+import { CONTEXTS_BYTES_MAX } from './limits.js';
 import { type Column, printRows, printText } from './output.js';
 
 /** The environment variables that a context sets. */
@@ -56,12 +60,29 @@ export function getSignInDir(name: string): string {
 function readContexts(): Contexts {
   const path = contextFile();
   try {
-    const parsedJson: unknown = JSON.parse(readFileSync(path, 'utf8'));
-    if (typeof parsedJson === 'object' && parsedJson !== null) return parsedJson as Contexts;
+    return parseContexts(readTextFile(path, CONTEXTS_BYTES_MAX));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
+    // The message of a syntax error quotes the file, which may hold a token.
+    const cause = error instanceof SyntaxError ? 'is not JSON' : (error as Error).message;
+    throw new Failure(
+      `${path} is not a valid contexts file: ${cause}`,
+      'correct it, or delete it and add the contexts again',
+    );
   }
-  throw new Failure(`${path} is not a valid contexts file`, 'delete it and add the contexts again');
+}
+
+function parseContexts(text: string): Contexts {
+  const contexts: unknown = JSON.parse(text);
+  if (!isJsonObject(contexts) || !Object.values(contexts).every(isJsonObject))
+    throw new InvalidFileError('must have one object for each context');
+  // Other keys may belong to a later version. This one would be ignored, and select another cluster.
+  const variables: readonly string[] = CONTEXT_VARIABLES;
+  const miscased = Object.values(contexts)
+    .flatMap((context) => Object.keys(context as object))
+    .find((key) => !variables.includes(key) && variables.includes(key.toUpperCase()));
+  if (miscased !== undefined) throw new InvalidFileError(`${miscased} must be in capitals`);
+  return contexts as Contexts;
 }
 
 export async function writeContexts(contexts: Contexts): Promise<void> {

@@ -11,6 +11,8 @@ export const EXPORT_LINE_BYTES_MAX = 6 * NODE_DATA_BYTES_MAX + 64 * 1024;
  * quick to read.
  */
 export const CONFIG_BYTES_MAX = 64 * 1024;
+/** Maximum size of the contexts file: hundreds of contexts, each with a JWT. */
+export const CONTEXTS_BYTES_MAX = 4 * 1024 * 1024;
 /**
  * Minimum length of a join secret. It must resist brute force by an attacker who has captured a
  * member's authentication handshake.
@@ -33,6 +35,11 @@ export const QUEUED_INSTANCES_MAX = 4_000_000;
  * would accumulate while DNS hangs. It is more host names than a proxy's file has.
  */
 export const PENDING_LOOKUPS_MAX = 10_000;
+/**
+ * Maximum size of all files of one `apply`: about 60,000 static instances. It holds them twice, as
+ * they are declared and as the cluster has them, within 512 MiB.
+ */
+export const APPLY_BYTES_MAX = 8 * 1024 * 1024;
 /**
  * Maximum number of resources that `apply` reads or writes at once. They share round trips and log
  * syncs, and are few enough to finish within one request's timeout.

@@ -32,7 +32,16 @@ export function parseValue<Value>(schema: v.GenericSchema<unknown, Value>, input
   const result = v.safeParse(schema, input, { abortEarly: true });
   if (result.success) return result.output;
   const [issue] = result.issues;
-  throw invalidArgument([v.getDotPath(issue), issue.message].filter(Boolean).join(' '));
+  const message = [v.getDotPath(issue), issue.message].filter(Boolean).join(' ');
+  throw invalidArgument(isQuotedLiteral(issue) ? `${message}, without quotes` : message);
+}
+
+/** Consul refuses a number or a boolean in quotes. In YAML, such text has been converted. */
+function isQuotedLiteral({ type, input }: v.GenericIssue): boolean {
+  if (typeof input !== 'string') return false;
+  return type === 'number'
+    ? /^\d+$/.test(input)
+    : type === 'boolean' && /^(true|false)$/i.test(input);
 }
 
 /** A step of a valibot pipe that rejects an object with a key that is not in `names`. */

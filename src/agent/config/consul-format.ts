@@ -1,6 +1,8 @@
 /** Consul's JSON service definitions. They are the bodies of its agent API, with a few more keys. */
+
 import * as v from 'valibot';
 import { probeTtlMs } from '../../common/health/probe-ttl.js';
+import { groupBy } from '../../common/lib/collections/group-by.js';
 import { invalidArgument } from '../../common/model/errors.js';
 import {
   CHECK_FIELDS,
@@ -99,9 +101,11 @@ export function parseConsulFile(text: string, host: string): ServiceEntry[] {
   const services = [...file.service, ...file.services];
   const separateChecks = [...file.check, ...file.checks];
   const ids = services.map(({ ID, Name }) => ID || Name);
+  const knownIds = new Set(ids);
+  const checksByServiceId = groupBy(separateChecks, ({ ServiceID }) => ServiceID);
   for (const { CheckID, ServiceID } of separateChecks) {
     if (CheckID === '') throw invalidArgument('a check outside a service needs an id or a name');
-    if (ServiceID !== '' && !ids.includes(ServiceID))
+    if (ServiceID !== '' && !knownIds.has(ServiceID))
       throw invalidArgument(
         `check "${CheckID}": service_id "${ServiceID}" is not defined in this file: move the check to the file of its service`,
       );
@@ -115,7 +119,7 @@ export function parseConsulFile(text: string, host: string): ServiceEntry[] {
           Check: undefined,
           Checks: [...service.Check.filter((check) => !isZero(check)), ...service.Checks],
         }),
-        ...separateChecks.filter(({ ServiceID }) => ServiceID === id),
+        ...(checksByServiceId.get(id) ?? []),
       ].map((check) => withPosition(`check "${check.CheckID}"`, () => parseFileCheck(check)));
       const entry = {
         id,
@@ -145,8 +149,10 @@ function parseJson(text: string): unknown {
   } catch (error) {
     // The rest of the message quotes the input, which may hold a token.
     const [, offset] = / at position (\d+)/.exec((error as Error).message) ?? [];
-    const line = offset && `line ${text.slice(0, Number(offset)).split('\n').length}: `;
-    throw invalidArgument(`${line ?? ''}is not valid JSON`);
+    const line = offset && `line ${text.slice(0, Number(offset)).split(/\r\n?|\n/).length}: `;
+    throw invalidArgument(
+      `${line ?? ''}is not valid JSON: look for a comment, a trailing comma or wrong quotes`,
+    );
   }
 }
 

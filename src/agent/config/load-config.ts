@@ -1,7 +1,10 @@
 /** Reads the directory of service files. */
+
 import { constants, type Stats } from 'node:fs';
 import { open, readdir } from 'node:fs/promises';
 import { extname, join } from 'node:path';
+import { InvalidFileError } from '../../common/lib/file-text.js';
+import { readTextFile } from '../../common/lib/fs/read-text-file.js';
 import { invalidArgument, isRollcallError, messageWithoutCode } from '../../common/model/errors.js';
 import type { AgentSettings, FixedPort } from '../context.js';
 import type { ServiceDefinition } from '../registry/service-definition.js';
@@ -9,7 +12,7 @@ import type { ConfigEntry } from './config-entry.js';
 import { findUntrustedWriter } from './file-permissions.js';
 
 /** Maximum size of a service file. It allows hundreds of services, and bounds the parser's memory. */
-const FILE_BYTES_MAX = 256 * 1024;
+export const FILE_BYTES_MAX = 256 * 1024;
 const EXTENSIONS: readonly string[] = ['.yaml', '.yml', '.json', '.hcl'];
 
 type HostSettings = Pick<AgentSettings, 'host' | 'address'>;
@@ -54,20 +57,23 @@ export async function loadConfig(dir: string, settings: HostSettings): Promise<A
 
 /** Hidden files are skipped, because editors and deployment tools use them as temporary files. */
 function isServiceFile(name: string): boolean {
-  return !name.startsWith('.') && EXTENSIONS.includes(extname(name));
+  return !name.startsWith('.') && EXTENSIONS.includes(getExtension(name));
 }
+
+const getExtension = (name: string): string => extname(name).toLowerCase();
 
 function describeError(error: unknown): string {
   if (isRollcallError(error)) return messageWithoutCode(error);
+  if (error instanceof InvalidFileError) return error.message;
   return `cannot be read: ${(error as Error).message}`;
 }
 
 async function loadFile(file: string, settings: HostSettings): Promise<readonly ConfigEntry[]> {
-  if (extname(file) === '.hcl')
+  if (getExtension(file) === '.hcl')
     throw invalidArgument("HCL is not supported: convert the file to Consul's JSON or to YAML");
   const { text, stats } = await readText(file);
   const entries: readonly ConfigEntry[] =
-    extname(file) === '.json'
+    getExtension(file) === '.json'
       ? (await import('./consul-format.js')).parseConsulFile(text, settings.host)
       : (await import('./yaml-format.js')).parseYamlFile(text, settings);
   const commandCheck = entries
@@ -87,13 +93,7 @@ async function readText(file: string): Promise<{ text: string; stats: Stats }> {
   try {
     const stats = await handle.stat();
     if (!stats.isFile()) throw invalidArgument('is not a regular file: remove or rename it');
-    if (stats.size > FILE_BYTES_MAX)
-      throw invalidArgument(
-        `has ${stats.size} bytes, and the limit is ${FILE_BYTES_MAX}: split it`,
-      );
-    const { buffer, bytesRead } = await handle.read(Buffer.alloc(stats.size), 0, stats.size, 0);
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(buffer.subarray(0, bytesRead));
-    return { text, stats };
+    return { text: readTextFile(handle.fd, FILE_BYTES_MAX), stats };
   } finally {
     await handle.close();
   }
@@ -109,10 +109,12 @@ function listUniqueKeys(entry: ConfigEntry): string[] {
 
 /** Records the keys of a file. Throws, and records none, if one of them is in use. */
 function claimKeys(keys: readonly string[], file: string, fileByKey: Map<string, string>): void {
-  for (const [index, key] of keys.entries()) {
-    const user = keys.indexOf(key) < index ? 'another entry of this file' : fileByKey.get(key);
+  const ownKeys = new Set<string>();
+  for (const key of keys) {
+    const user = ownKeys.has(key) ? 'another entry of this file' : fileByKey.get(key);
     if (user !== undefined)
       throw invalidArgument(`${key} is already used by ${user}: give each its own`);
+    ownKeys.add(key);
   }
   for (const key of keys) fileByKey.set(key, file);
 }

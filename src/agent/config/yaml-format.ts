@@ -1,7 +1,6 @@
 /** The native format of service files. Its keys are named after the flags of `rollcall register`. */
 
 import * as v from 'valibot';
-import { isSeq, LineCounter, parseAllDocuments } from 'yaml';
 import { applySpecDefaults } from '../../common/catalog/registration-spec.js';
 import { isJsonObject } from '../../common/codec/untrusted-json.js';
 import { needsVerification } from '../../common/health/local/certificate-default.js';
@@ -16,10 +15,13 @@ import {
 } from '../../common/health/probe-target.js';
 import { probeTtlMs } from '../../common/health/probe-ttl.js';
 import { parseDuration } from '../../common/lib/duration.js';
+import { InvalidFileError } from '../../common/lib/file-text.js';
 import { PORT_MAX } from '../../common/lib/net/address.js';
 import { invalidArgument } from '../../common/model/errors.js';
 import type { Probe } from '../../common/model/health-check.js';
 import { validateName } from '../../common/model/path.js';
+import { readYamlDocuments, type YamlDocument } from '../../common/yaml/read-yaml.js';
+import { BOOLEAN_SCHEMA, choiceSchema, integerSchema } from '../../common/yaml/values.js';
 import { toDefaultCheckId } from '../../protocols/consul/registration-parser.js';
 import type { AgentSettings, FixedPort } from '../context.js';
 import { PROXY_HOST } from '../host-header.js';
@@ -42,7 +44,9 @@ const DURATION_MS_MAX = 48 * 3_600_000;
 const THRESHOLD_MAX = 1_000;
 const WEIGHT_MAX = 2 ** 31 - 1;
 
-const hasKey = (value: unknown, key: string) => isJsonObject(value) && Object.hasOwn(value, key);
+/** Ignores letter case, so that a key such as `TTL` selects the schema whose error suggests `ttl`. */
+const hasKey = (value: unknown, key: string) =>
+  isJsonObject(value) && Object.keys(value).some((name) => name.toLowerCase() === key);
 
 const MAPPING = v.custom<Mapping>(isJsonObject, 'must be a map of keys and values');
 const TEXT = v.string('must be a single value');
@@ -56,20 +60,10 @@ const NAME = v.pipe(
 );
 
 function integer(min: number, max: number) {
-  return v.pipe(
-    TEXT,
-    v.check(
-      (text) => /^\d+$/.test(text) && Number(text) >= min && Number(text) <= max,
-      ({ input }) => `must be an integer from ${min} to ${max}, not "${input}"`,
-    ),
-    v.transform(Number),
-  );
+  const rule = `must be an integer from ${min} to ${max}`;
+  return integerSchema(min, max, ({ input }) => `${rule}, not ${JSON.stringify(input)}`);
 }
 
-const BOOLEAN = v.pipe(
-  v.picklist(['true', 'false'], 'must be true or false'),
-  v.transform((text) => text === 'true'),
-);
 const PORT = integer(1, PORT_MAX);
 const DURATION = v.pipe(
   TEXT,
@@ -85,10 +79,10 @@ const DURATION = v.pipe(
 );
 
 /** A map with arbitrary keys. Unlike `v.record`, it keeps keys such as "constructor". */
-function mapOf<Value>(value: v.GenericSchema<string, Value>) {
+function mapOf<Input, Value>(value: v.GenericSchema<Input, Value>) {
   return v.pipe(
     MAPPING,
-    v.transform((input) => new Map(Object.entries(input)) as Map<string, string>),
+    v.transform((input) => new Map(Object.entries(input)) as Map<string, Input>),
     v.map(TEXT, value),
     v.transform((entries): Readonly<Record<string, Value>> => Object.fromEntries(entries)),
   );
@@ -112,9 +106,9 @@ const SCHEDULE_KEYS = {
 const URL_CHECK = keys({
   ...SCHEDULE_KEYS,
   url: TEXT,
-  method: v.optional(TEXT),
+  method: v.optional(v.pipe(TEXT, v.toUpperCase())),
   headers: v.optional(mapOf(TEXT)),
-  'tls-skip-verify': v.optional(BOOLEAN),
+  'tls-skip-verify': v.optional(BOOLEAN_SCHEMA),
 });
 const COMMAND_CHECK = keys({
   ...SCHEDULE_KEYS,
@@ -130,7 +124,7 @@ const SERVICE = keys({
   port: PORT,
   id: v.optional(NAME),
   address: v.optional(NONEMPTY_TEXT),
-  protocol: v.optional(TEXT),
+  protocol: v.optional(v.pipe(TEXT, v.toLowerCase())),
   'base-path': v.optional(TEXT),
   weight: v.optional(integer(0, WEIGHT_MAX)),
   zone: v.optional(TEXT),
@@ -144,34 +138,28 @@ const FIXED_PORT: v.GenericSchema<unknown, FixedPort> = keys({
   service: NAME,
   listen: PORT,
   select: v.optional(NONEMPTY_TEXT),
-  protocol: v.optional(v.picklist(['tcp', 'http'], 'must be tcp or http'), 'tcp'),
+  protocol: v.optional(choiceSchema(['tcp', 'http'], 'must be tcp or http'), 'tcp'),
 });
 
 /** Parses a file with one entry, a list of entries, or several documents of either kind. */
 export function parseYamlFile(text: string, settings: HostSettings): ConfigEntry[] {
-  const lineCounter = new LineCounter();
-  const toPosition = (offset: number) => `line ${lineCounter.linePos(offset).line}`;
-  // The failsafe schema keeps every scalar as text, so that the tag `version: 1.10` is not 1.1.
-  const options = {
-    schema: 'failsafe',
-    lineCounter,
-    prettyErrors: false,
-    logLevel: 'error',
-  } as const;
-  return [...parseAllDocuments(text, options)].flatMap((document) => {
-    const [error] = [...document.errors, ...document.warnings];
-    if (error !== undefined)
-      throw invalidArgument(`${toPosition(error.pos[0])}: ${error.message.split(/[\n;]/)[0]}`);
-    const { contents } = document;
-    if (contents === null || contents.range[0] === contents.range[1]) return [];
-    return (isSeq(contents) ? contents.items : [contents]).map((node) =>
-      withPosition(`the entry at ${toPosition(node.range[0])}`, () => {
-        const entry: unknown = node.toJS(document);
-        if (hasKey(entry, 'listen')) return { fixedPort: parseValue(FIXED_PORT, entry) };
-        return parseServiceEntry(entry, settings);
-      }),
-    );
-  });
+  try {
+    return Array.from(readYamlDocuments(text), (document) =>
+      parseDocument(document, settings),
+    ).flat();
+  } catch (error) {
+    if (!(error instanceof InvalidFileError)) throw error;
+    throw invalidArgument(`line ${error.line}: ${error.message}`);
+  }
+}
+
+function parseDocument({ value, getLine }: YamlDocument, settings: HostSettings): ConfigEntry[] {
+  return (Array.isArray(value) ? value : [value]).map((entry, index) =>
+    withPosition(`the entry at line ${getLine([index])}`, () => {
+      if (hasKey(entry, 'listen')) return { fixedPort: parseValue(FIXED_PORT, entry) };
+      return parseServiceEntry(entry, settings);
+    }),
+  );
 }
 
 export function parseServiceEntry(input: unknown, settings: HostSettings): ServiceEntry {

@@ -10,6 +10,7 @@ import { isInlineKeySet } from '../../common/codec/jwt-issuer.js';
 import { parseGrant } from '../../common/codec/rbac-grant.js';
 import { describeTime } from '../../common/format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
+import { decodeText, NOT_UTF8_MESSAGE } from '../../common/lib/file-text.js';
 import {
   ACCESS_MODES,
   type AccessMode,
@@ -441,7 +442,12 @@ async function setIssuer(
 
 async function resolveKeys(source: string | undefined): Promise<string | undefined> {
   if (source === undefined || source === KUBERNETES_KEYS || URL.canParse(source)) return source;
-  return Buffer.from(await readPayload(source)).toString();
+  const bytes = await readPayload(source);
+  try {
+    return decodeText(bytes);
+  } catch {
+    throw new UsageError(`--keys ${source} ${NOT_UTF8_MESSAGE}`, 'nothing was changed');
+  }
 }
 
 function findAccessMode(rules: readonly AccessRuleView[]): AccessMode {

@@ -12,6 +12,7 @@ import {
   validateVersion,
 } from '../../common/codec/command-field-codecs.js';
 import { count } from '../../common/format/units.js';
+import { decodeText } from '../../common/lib/file-text.js';
 import { CREATE_COUNT_MAX, NODE_DATA_BYTES_MAX } from '../../common/model/limits.js';
 import { type AclEntry, type NodeKind, PERMISSIONS_ALL } from '../../common/model/node.js';
 import { isWithin, ROOT, validatePath } from '../../common/model/path.js';
@@ -74,7 +75,10 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw new Error('invalid JSON');
+    const hasLoneReturn = text.trim().includes('\r');
+    throw new Error(
+      `invalid JSON${hasLoneReturn ? ': lines must end with LF or CRLF, not CR' : ''}`,
+    );
   }
 }
 
@@ -98,7 +102,6 @@ export interface NumberedNode {
  */
 export async function* readNodes(file: string): AsyncGenerator<NumberedNode> {
   const name = file === '-' ? 'standard input' : file;
-  const decoder = new TextDecoder('utf-8', { fatal: true });
   let line = 0;
   const lineError = (validationError: string): UsageError =>
     new UsageError(
@@ -108,12 +111,13 @@ export async function* readNodes(file: string): AsyncGenerator<NumberedNode> {
   for await (const bytes of splitLines(file === '-' ? process.stdin : createReadStream(file))) {
     line++;
     if (bytes === undefined) throw lineError(`longer than ${EXPORT_LINE_BYTES_MAX} bytes`);
-    if (bytes.length === 0) continue;
     let node: PortableNode;
     try {
-      node = parseNodeLine(decoder.decode(bytes));
+      const text = decodeText(bytes);
+      if (text.trim() === '') continue;
+      node = parseNodeLine(text);
     } catch (error) {
-      throw lineError(error instanceof TypeError ? 'not UTF-8' : (error as Error).message);
+      throw lineError((error as Error).message);
     }
     yield { node, line };
   }

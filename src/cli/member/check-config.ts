@@ -37,7 +37,7 @@ export async function checkConfig(flags: ServeFlags, output: Output): Promise<vo
   const { options, settings } = parseResult;
   const dataDirInfo = await readDataDirIdentity(options.dataDir);
   await checkPeerAuthFiles(options);
-  await readInitialAdminHash(options.initialAdminTokenFile);
+  readInitialAdminHash(options.initialAdminTokenFile);
   const ownerError = dataDirInfo && validateDataDirOwner(dataDirInfo, options.name);
   if (ownerError !== undefined) throw toStartFailure(ownerError, options);
   const ignoredMembersNote = dataDirInfo && describeIgnoredInitialMembers(dataDirInfo, options);

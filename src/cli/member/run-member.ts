@@ -120,7 +120,7 @@ async function buildMemberConfig(
     logger,
     recentLog: logger,
     signal,
-    initialAdminHash: await readInitialAdminHash(options.initialAdminTokenFile),
+    initialAdminHash: readInitialAdminHash(options.initialAdminTokenFile),
     ...(await loadPeerAuth(options, logger)),
     protocols: await loadProtocols(options),
     tasks: [startProbes, (context) => startImporter(context, { region, connect })],

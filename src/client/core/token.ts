@@ -3,14 +3,17 @@
  * token never appears in an error or log message, even if it is malformed.
  */
 
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { parseToken, validateTokenCharacters } from '../../common/codec/api-token.js';
 import { bindAsyncContext } from '../../common/lib/async/async-context.js';
+import { InvalidFileError } from '../../common/lib/file-text.js';
+import { readTextFile } from '../../common/lib/fs/read-text-file.js';
 import { extractHost, isLoopback } from '../../common/lib/net/address.js';
 import { Secret } from '../../common/lib/secret.js';
 import { NO_TOKEN } from '../../common/model/access.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { findTokenNamespace } from '../../common/model/namespace.js';
+import { CREDENTIAL_FILE_BYTES_MAX } from '../../common/security/limits.js';
 import type { ClientLogger, ClientOptions } from '../types.js';
 import { NOOP_LOGGER } from './log.js';
 
@@ -87,6 +90,15 @@ function createRefreshingSource(
   };
 }
 
+/** Returns the text of a token file without surrounding whitespace. An error names the file. */
+export function readTokenFile(path: string): string {
+  try {
+    return readTextFile(path, CREDENTIAL_FILE_BYTES_MAX).trim();
+  } catch (error) {
+    throw error instanceof InvalidFileError ? new Error(error.describe(path)) : error;
+  }
+}
+
 /**
  * Returns a function that reads the file, caching its contents until the modification time changes.
  */
@@ -96,7 +108,7 @@ export function createCachedFileReader(path: string): () => string {
   return () => {
     const { mtimeMs } = statSync(path);
     if (mtimeMs === cachedMtimeMs) return content;
-    const text = readFileSync(path, 'utf8').trim();
+    const text = readTokenFile(path);
     // A file that has become empty is probably being rewritten.
     if (text === '' && content !== '') throw new Error('the file is empty');
     if (text !== '') cachedMtimeMs = mtimeMs;

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { connectInternal } from '../../client/connect.js';
 import { NOOP_LOGGER } from '../../client/core/log.js';
+import { readTokenFile } from '../../client/core/token.js';
 import { DEFAULT_NAMESPACE } from '../../common/model/namespace.js';
 import { LINK_LABEL } from '../../common/model/regions.js';
 import type { RemoteTarget } from './importer.js';
@@ -24,7 +25,7 @@ export async function connectToRegion(
   const readFiles = () => Promise.all(paths.map(readIfPresent));
   const files = await readFiles();
   const [ca, certificate, key, tokenBytes] = files;
-  const token = tokenBytes?.toString().trim() ?? '';
+  const token = tokenBytes === undefined ? '' : readTokenFile(paths[FILES.indexOf('token')]!);
   // Every option is set for which the SDK would otherwise use the member's own environment.
   const client = connectInternal(endpoints, {
     label: LINK_LABEL,

@@ -45,9 +45,9 @@ test('broken files are reported, and the entries of the other files are loaded',
     errors: {
       'b.yml': expect.stringContaining('line 2: port'),
       'd.hcl': expect.stringContaining('HCL'),
-      'deep.yaml': expect.any(String),
+      'deep.yaml': expect.stringContaining('nested'),
       'zero.yaml': expect.stringContaining('regular file'),
-      'large.yaml': expect.stringContaining('300000 bytes'),
+      'large.yaml': expect.stringContaining('the limit of 256 KiB'),
     },
   });
 });

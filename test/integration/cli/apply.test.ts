@@ -48,7 +48,8 @@ test('an invalid file changes nothing, and the error has its line', async () => 
   for (const [text, error] of [
     ['kind: Role\nname: b\ngrant: [read *]', ':7: unknown key "grant"'],
     ['kind: Role\nname: b', ':5: the key "grants" is missing'],
-    ['kind: Role\nname: b\nname: c', ':7: Map keys must be unique'],
+    ['kind: Role\nname: b\nname: c', ':7: the key "name" appears twice'],
+    [`namespace:\n${role('b')}`, ':5: the namespace "" is not defined'],
     ['kind: Token\nname: b', ':5: kind'],
     ['text', ':5: a document must be a map'],
     ['kind: Role\nname: *b', ':6: unknown alias'],
@@ -62,7 +63,7 @@ test('an invalid file changes nothing, and the error has its line', async () => 
     [`${instance.replace('a/b', 'a/@east:b')}port: 1`, ':5: Instance: '],
     [`${instance.replace('a/b', '_hosts/b')}port: 1`, ':5: Instance: the service "_hosts"'],
     [`${instance}port: 70000`, ':5: Instance: '],
-    [`${instance}port: 1\ntags: { version: 1.10 }`, ':9: tags.version: must be text'],
+    [`${instance}port: 1\ntags: { version: [1] }`, ':9: tags.version: must be text'],
     [`${instance}port: 1\ntags: [a]`, ':9: tags must be a map'],
     [`${instance}port: 1\ntags: { constructor: a }`, ':9: "constructor" cannot be a key'],
   ])

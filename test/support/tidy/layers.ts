@@ -34,7 +34,8 @@ const ADAPTER: Layer = {
 };
 const SDK = `common/model common/codec common/catalog common/gen common/rpc common/security
   common/lib common/health/local client/lifecycle`;
-const CLI = `${SDK} common/health client common/format cli protocols/* server/member/diagnostics`;
+const CLI = `${SDK} common/health client common/format common/yaml cli protocols/*
+  server/member/diagnostics`;
 
 /** The layers by their directory under src/. The longest matching directory applies. */
 export const LAYERS: Readonly<Record<string, Layer>> = {
@@ -55,6 +56,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: 'node:',
   },
   'common/gen': { imports: '' },
+  'common/yaml': { imports: '', packages: 'valibot yaml' },
   'common/rpc': { imports: 'common/model common/codec common/gen', packages: GRPC },
   'common/security': {
     imports: 'common/model common/admission common/codec common/lib/memory',
@@ -200,9 +202,9 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   },
   'agent/config': {
     imports: `common/model common/codec common/catalog common/rpc common/health protocols/consul
-      agent/*`,
+      common/lib/fs common/yaml agent/*`,
     types: 'agent/registry',
-    packages: 'valibot yaml node:',
+    packages: 'valibot node:',
   },
   'agent/containers': {
     imports: 'common/model common/rpc common/health agent/config',
@@ -253,7 +255,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'cli/member': {
     imports: `${CLI} server/backup protocols server/member server/regions`,
     types: 'protocols/api',
-    packages: 'commander pino valibot yaml node:',
+    packages: 'commander pino valibot node:',
   },
 };
 

@@ -1,23 +1,30 @@
 /** Reads and writes the YAML files of `rollcall apply` and `rollcall export`. */
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+
+import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { getSystemErrorMap } from 'node:util';
 import { toJsonSchema } from '@valibot/to-json-schema';
 import * as v from 'valibot';
-import {
-  type Document,
-  isNode,
-  isSeq,
-  LineCounter,
-  parseAllDocuments,
-  stringify,
-  visit,
-} from 'yaml';
+import { stringify } from 'yaml';
+import { isJsonObject } from '../../../common/codec/untrusted-json.js';
 import { groupBy } from '../../../common/lib/collections/group-by.js';
+import { formatSizeLimit, InvalidFileError } from '../../../common/lib/file-text.js';
+import { readTextFile } from '../../../common/lib/fs/read-text-file.js';
+import { YAML_DOCUMENT_LENGTH_MAX } from '../../../common/yaml/limits.js';
+import { readYamlDocuments, type YamlDocument } from '../../../common/yaml/read-yaml.js';
 import { Failure } from '../../errors.js';
-import { RESOURCE, type Resource, toDocument, validateResource } from './resources.js';
+import { APPLY_BYTES_MAX } from '../../limits.js';
+import {
+  parseResource,
+  RESOURCE,
+  type Resource,
+  toDocument,
+  validateResource,
+} from './resources.js';
 
+const UNCHANGED = 'nothing was changed';
 const SCHEMA_FILE = 'rollcall.schema.json';
+const SCHEMA_COMMENT = `# yaml-language-server: $schema=${SCHEMA_FILE}\n`;
 /** The schema library omits these keys from a map without an error. */
 const RESERVED_KEYS = ['__proto__', 'prototype', 'constructor'];
 const MAP_KEYS = ['fields', 'tags', 'named-ports'];
@@ -29,7 +36,7 @@ export interface Declaration {
 }
 
 export function invalidFile(position: string, message: string): Failure {
-  return new Failure(`${position}: ${message}`, 'nothing was changed');
+  return new Failure(`${position}: ${message}`, UNCHANGED);
 }
 
 /** Runs `action`, and rethrows an error of the file system as "cannot VERB PATH: CAUSE". */
@@ -45,63 +52,80 @@ export function withFileErrors<T>(verb: string, hint: string, action: () => T): 
 
 /** Reads a file, or the YAML files below a directory. `namespace` is that of documents without one. */
 export function readDeclarations(path: string, namespace: string): Declaration[] {
-  if (!statSync(path).isDirectory()) return parseFile(path, namespace);
+  // All sizes are checked before the first file is parsed, so that the refusal is quick.
+  let totalBytes = 0;
+  const files = listFiles(path).map((file) => {
+    const text = withFileName(file, () => readTextFile(file, APPLY_BYTES_MAX));
+    totalBytes += Buffer.byteLength(text);
+    if (totalBytes <= APPLY_BYTES_MAX) return { file, text };
+    const limit = formatSizeLimit(APPLY_BYTES_MAX);
+    throw invalidFile(file, `with this file, ${path} is larger than the limit of ${limit}`);
+  });
+  return files.flatMap(({ file, text }) =>
+    withFileName(file, () =>
+      Array.from(readYamlDocuments(text), (document) => ({
+        resource: toResource(document, namespace),
+        position: `${file}:${document.getLine()}`,
+      })),
+    ),
+  );
+}
+
+function listFiles(path: string): string[] {
+  if (!statSync(path).isDirectory()) return [path];
   // Hidden entries include .git, and the copies that Kubernetes keeps in a mounted ConfigMap.
   return readdirSync(path)
     .filter((name) => !name.startsWith('.'))
     .sort()
     .map((name) => join(path, name))
     .filter((child) => /\.ya?ml$/i.test(child) || statSync(child).isDirectory())
-    .flatMap((child) => readDeclarations(child, namespace));
+    .flatMap(listFiles);
 }
 
-function parseFile(file: string, defaultNamespace: string): Declaration[] {
-  const lineCounter = new LineCounter();
-  const locate = (offset: number) => `${file}:${lineCounter.linePos(offset).line}`;
-  const documents = parseAllDocuments(readFileSync(file, 'utf8'), {
-    lineCounter,
-    prettyErrors: false,
-  });
-  return [...documents].flatMap((document) => {
-    checkSyntax(document, locate);
-    const value: unknown = document.toJS();
-    if (value === null) return [];
-    const position = locate(document.contents!.range[0]);
-    const result = v.safeParse(RESOURCE, value);
-    if (!result.success) {
-      // A misspelled key is also reported as a missing one, which has no line.
-      const issue = result.issues.find(({ expected }) => expected === 'never') ?? result.issues[0];
-      const node = document.getIn(issue.path?.map(({ key }) => key) ?? [], true);
-      throw invalidFile(isNode(node) ? locate(node.range![0]) : position, describeIssue(issue));
-    }
-    const resource = { ...result.output, namespace: result.output.namespace ?? defaultNamespace };
-    const error = validateResource(resource);
-    if (error !== undefined) throw invalidFile(position, `${resource.kind}: ${error}`);
-    return [{ resource, position }];
-  });
+function withFileName<T>(file: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw error instanceof InvalidFileError ? new Failure(error.describe(file), UNCHANGED) : error;
+  }
 }
 
-function checkSyntax(document: Document, locate: (offset: number) => string): void {
-  const [error] = [...document.errors, ...document.warnings];
-  if (error !== undefined) throw invalidFile(locate(error.pos[0]), error.message);
-  visit(document, {
-    Alias(_, node) {
-      if (node.resolve(document) === undefined)
-        throw invalidFile(
-          locate(node.range![0]),
-          `unknown alias *${node.source}: put the text in quotes`,
-        );
-    },
-    Pair(_, { key, value }) {
-      const name = String(key);
-      if (!isNode(key)) return;
-      if (RESERVED_KEYS.includes(name))
-        throw invalidFile(locate(key.range![0]), `"${name}" cannot be a key`);
-      // The schema library takes a list for a map with the keys 0, 1 and so on.
-      if (isSeq(value) && MAP_KEYS.includes(name))
-        throw invalidFile(locate(key.range![0]), `${name} must be a map, such as { a: b }`);
-    },
-  });
+function toResource(document: YamlDocument, defaultNamespace: string): Resource {
+  checkMaps(document);
+  const result = parseResource(document.value);
+  if (!result.success) {
+    // A misspelled key is also reported as a missing one, which has no line.
+    const issue = result.issues.find(({ expected }) => expected === 'never') ?? result.issues[0];
+    const line = document.getLine(issue.path?.map(({ key }) => key));
+    throw new InvalidFileError(describeIssue(issue), line);
+  }
+  const resource = { ...result.output, namespace: result.output.namespace ?? defaultNamespace };
+  const error = validateResource(resource);
+  if (error === undefined) return resource;
+  throw new InvalidFileError(`${resource.kind}: ${error}`, document.getLine());
+}
+
+/** Rejects the keys and maps that the schema library would misread, or report as missing. */
+function checkMaps({ value, getLine }: YamlDocument): void {
+  if (!isJsonObject(value)) return;
+  const checkKeys = (map: object, path: readonly string[]) => {
+    const key = RESERVED_KEYS.find((name) => Object.hasOwn(map, name));
+    if (key !== undefined)
+      throw new InvalidFileError(`"${key}" cannot be a key`, getLine([...path, key]));
+  };
+  checkKeys(value, []);
+  const capitalized = Object.keys(value).find((key) => key !== key.toLowerCase());
+  if (capitalized !== undefined) {
+    const message = `unknown key "${capitalized}": keys have only lowercase letters and dashes`;
+    throw new InvalidFileError(message, getLine([capitalized]));
+  }
+  for (const name of MAP_KEYS) {
+    const map = value[name] ?? {};
+    // The schema library takes a list for a map with the keys 0, 1 and so on.
+    if (!isJsonObject(map))
+      throw new InvalidFileError(`${name} must be a map, such as { a: b }`, getLine([name]));
+    checkKeys(map, [name]);
+  }
 }
 
 /** Returns why `apply` would reject a resource of the cluster in a file, if so. */
@@ -110,8 +134,16 @@ export function validateExport(resource: Resource): string | undefined {
     (name) => RESERVED_KEYS.includes(name),
   );
   if (key !== undefined) return `"${key}" cannot be a key`;
-  const { issues } = v.safeParse(RESOURCE, resource);
+  if (isTooLarge(resource))
+    return `it is larger than the limit of ${formatSizeLimit(YAML_DOCUMENT_LENGTH_MAX)}`;
+  const { issues } = parseResource(resource);
   return issues ? describeIssue(issues[0]) : validateResource(resource);
+}
+
+function isTooLarge(resource: Resource): boolean {
+  // Formatting is slow, and YAML is at most a few times as long as JSON.
+  if (JSON.stringify(resource).length < YAML_DOCUMENT_LENGTH_MAX / 8) return false;
+  return `${SCHEMA_COMMENT}${formatResources([resource])}`.length > YAML_DOCUMENT_LENGTH_MAX;
 }
 
 function describeIssue(issue: v.GenericIssue): string {
@@ -132,10 +164,10 @@ export function writeResources(directory: string, resources: readonly Resource[]
     throw new Failure(`${directory} is not empty`, 'export to a new directory');
   writeFileSync(
     join(directory, SCHEMA_FILE),
-    `${JSON.stringify(toJsonSchema(RESOURCE), null, 2)}\n`,
+    `${JSON.stringify(toJsonSchema(RESOURCE, { typeMode: 'output', ignoreActions: ['to_lower_case'] }), null, 2)}\n`,
   );
   for (const [namespace, items] of groupBy(resources, (item) => item.namespace)) {
-    const text = `# yaml-language-server: $schema=${SCHEMA_FILE}\n${formatResources(items)}`;
+    const text = SCHEMA_COMMENT + formatResources(items);
     writeFileSync(join(directory, `${namespace}.yaml`), text);
   }
 }

@@ -1,10 +1,12 @@
 /** The resources that `rollcall apply` manages: their file format and their validation. Pure. */
+
 import * as v from 'valibot';
 import { validateSpec } from '../../../common/catalog/registration-spec.js';
 import { WEIGHT_MAX } from '../../../common/codec/instance.js';
 import { validateInstanceUrl } from '../../../common/codec/instance-address.js';
 import { validateRule, validateRuleName } from '../../../common/codec/rbac-rule.js';
 import { validateSettings } from '../../../common/codec/service-settings.js';
+import { isJsonObject } from '../../../common/codec/untrusted-json.js';
 import type { IssuerFields, Rule } from '../../../common/model/access.js';
 import { isHostEntry } from '../../../common/model/host-checks.js';
 import { FIELD_DEFAULTS, type InstanceSpec } from '../../../common/model/instance.js';
@@ -16,10 +18,17 @@ import {
 import { compareNames, validateName, validatePath } from '../../../common/model/path.js';
 import { getCopyRegion } from '../../../common/model/regions.js';
 import type { ServiceSettings } from '../../../common/model/settings.js';
+import { integerSchema, toChoice } from '../../../common/yaml/values.js';
 import { parseLocalTokenName } from '../../../server/state/commands/rbac-rules.js';
 
-const TEXT = v.string('must be text; write one value, in quotes');
-const COUNT = v.pipe(v.number(), v.integer(), v.minValue(0), v.maxValue(Number.MAX_SAFE_INTEGER));
+const TEXT = v.string('must be text, not a list or a map');
+const LOWERCASE_TEXT = v.pipe(TEXT, v.toLowerCase());
+const COUNT = integer(0);
+
+function integer(min: number, max = Number.MAX_SAFE_INTEGER) {
+  const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`;
+  return integerSchema(min, max, ({ received }) => `must be an integer ${range}, not ${received}`);
+}
 
 export const STORAGE_QUOTA_NAME = 'cluster';
 
@@ -35,7 +44,7 @@ function resource<Kind extends string, Entries extends v.ObjectEntries>(
 /** One YAML document. A kind refers only to those before it. */
 export const RESOURCE = v.variant('kind', [
   resource('StorageQuota', `Always "${STORAGE_QUOTA_NAME}".`, {
-    bytes: v.pipe(COUNT, v.minValue(1)),
+    bytes: integer(1),
   }),
   resource('Namespace', 'The name of the namespace.', {}),
   resource('Issuer', 'NAME in the identity jwt:NAME:SUBJECT.', {
@@ -56,16 +65,19 @@ export const RESOURCE = v.variant('kind', [
     bytes: v.optional(COUNT, 0),
   }),
   resource('Service', 'The name of the service.', {
-    policy: v.optional(TEXT, ''),
+    policy: v.optional(LOWERCASE_TEXT, ''),
     'minimum-healthy': v.optional(COUNT, 0),
     fields: v.optional(v.record(v.string(), TEXT), {}),
   }),
   resource('Instance', 'SERVICE/ID of a static instance.', {
     address: TEXT,
     port: COUNT,
-    protocol: v.optional(v.pipe(TEXT, v.nonEmpty()), FIELD_DEFAULTS.protocol),
+    protocol: v.optional(
+      v.pipe(LOWERCASE_TEXT, v.nonEmpty('must not be empty')),
+      FIELD_DEFAULTS.protocol,
+    ),
     'base-path': v.optional(TEXT, ''),
-    weight: v.optional(v.pipe(COUNT, v.maxValue(WEIGHT_MAX)), FIELD_DEFAULTS.weight),
+    weight: v.optional(integer(0, WEIGHT_MAX), FIELD_DEFAULTS.weight),
     zone: v.optional(TEXT, ''),
     host: v.optional(TEXT, ''),
     tags: v.optional(v.record(v.string(), TEXT), {}),
@@ -77,6 +89,14 @@ export type Resource = v.InferOutput<typeof RESOURCE> & { readonly namespace: st
 export type ResourceOf<Kind> = Extract<Resource, { kind: Kind }>;
 
 const KINDS = RESOURCE.options.map(({ entries }) => entries.kind.literal);
+
+/** Parses a document, whose kind may have any letter case. */
+export function parseResource(document: unknown) {
+  const input = isJsonObject(document)
+    ? { ...document, kind: toChoice(document.kind, KINDS) }
+    : document;
+  return v.safeParse(RESOURCE, input);
+}
 
 export function getResourceKey({
   kind,

@@ -3,14 +3,13 @@
  * and long-term stability of a cluster.
  */
 
-import { readFile } from 'node:fs/promises';
 import type { MemberSummary } from '../../../client/index.js';
 import { count, describeSize } from '../../../common/format/units.js';
 import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { isAbsentRole } from '../../../common/model/membership.js';
 import { readSystemLimit } from '../../../server/member/diagnostics/process-limits.js';
 import { type Command, withClient } from '../../command-helpers.js';
-import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
+import { EXIT, Exit, Failure } from '../../errors.js';
 import { onSignals, terminationSignals } from '../../exec/signals.js';
 import { getFileDescriptorLimit } from '../../member/process-tuning.js';
 import { isDataFormat, type Output, parsePositiveInteger } from '../../option-parsers.js';
@@ -30,7 +29,7 @@ import {
   type ResourceUsage,
   sampleResources,
 } from './results.js';
-import { DEFAULT_SCENARIO, OPERATIONS, parseScenario, type Scenario } from './scenario.js';
+import { OPERATIONS, readScenario, type Scenario } from './scenario.js';
 import type { LoadInterval } from './thread.js';
 import { WorkerPool } from './worker-pool.js';
 
@@ -292,17 +291,6 @@ const EXTRA_FILE_DESCRIPTORS = 100;
  * Minimum process limit (`ulimit -u`): covers Node's internal threads and one thread per worker.
  */
 const PROCESSES_MIN = 50;
-
-async function readScenario(file: string | undefined): Promise<Scenario> {
-  if (file === undefined) return DEFAULT_SCENARIO;
-  const text = await readFile(file, 'utf8').catch((error: Error) => {
-    throw new UsageError(
-      `${file}: ${error.message}`,
-      'specify a YAML file that this user can read',
-    );
-  });
-  return parseScenario(text);
-}
 
 /**
  * Sets up the load generator and runs `benchmark`. Always removes the benchmark's data from the

@@ -6,8 +6,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isJsonObject } from '../../../common/codec/untrusted-json.js';
 import { findSimilarNames, formatDidYouMean } from '../../../common/lib/did-you-mean.js';
+import { InvalidFileError } from '../../../common/lib/file-text.js';
+import { readTextFile } from '../../../common/lib/fs/read-text-file.js';
 import { NODE_DATA_BYTES_MAX } from '../../../common/model/limits.js';
+import { toNumber } from '../../../common/yaml/values.js';
 import { UsageError } from '../../errors.js';
+import { CONFIG_BYTES_MAX } from '../../limits.js';
 
 /**
  * The operations that a benchmark can run, with their help texts. Each text says where the latency
@@ -54,9 +58,21 @@ const COUNTS_MAX = { services: 1_000, instances: 1_000, bytes: NODE_DATA_BYTES_M
 type CountName = keyof typeof COUNTS_MAX;
 const HINT = 'see the example in `rollcall bench --help`';
 
+/** Reads the file of `--scenario`. Throws a UsageError that names it. */
+export async function readScenario(file: string | undefined): Promise<Scenario> {
+  if (file === undefined) return DEFAULT_SCENARIO;
+  try {
+    return await parseScenario(readTextFile(file, CONFIG_BYTES_MAX));
+  } catch (error) {
+    if (error instanceof InvalidFileError) throw new UsageError(error.describe(file), HINT);
+    const hint = error instanceof UsageError ? HINT : 'specify a YAML file that this user can read';
+    throw new UsageError(`${file}: ${(error as Error).message}`, hint);
+  }
+}
+
 /**
- * Parses a YAML scenario, using the defaults for omitted settings. Throws a UsageError if it is
- * invalid.
+ * Parses a YAML scenario, using the defaults for omitted settings. Throws an InvalidFileError if
+ * it is not YAML, and a UsageError for an invalid setting.
  */
 export async function parseScenario(text: string): Promise<Scenario> {
   const input = await parseYamlMapping(text);
@@ -75,13 +91,8 @@ export async function parseScenario(text: string): Promise<Scenario> {
  * scenario file do not pay for it.
  */
 async function parseYamlMapping(text: string): Promise<Readonly<Record<string, unknown>>> {
-  const { parse } = await import('yaml');
-  let input: unknown;
-  try {
-    input = parse(text, { maxAliasCount: 0 }) ?? {};
-  } catch (error) {
-    throw new UsageError(`the scenario is not valid YAML: ${firstLine(error)}`, HINT);
-  }
+  const { readYamlDocument } = await import('../../../common/yaml/read-yaml.js');
+  const input = readYamlDocument(text)?.value ?? {};
   if (isJsonObject(input)) return input;
   throw new UsageError(
     'a scenario must be a YAML mapping of settings, such as "services: 10"',
@@ -90,7 +101,7 @@ async function parseYamlMapping(text: string): Promise<Readonly<Record<string, u
 }
 
 function parseCount(input: Readonly<Record<string, unknown>>, name: CountName): number {
-  const value = input[name] ?? DEFAULT_SCENARIO[name];
+  const value = toNumber(input[name] ?? DEFAULT_SCENARIO[name]);
   const max = COUNTS_MAX[name];
   const isValid =
     typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max;
@@ -102,12 +113,13 @@ function parseMix(input: unknown): OperationMix {
   if (input === undefined) return DEFAULT_SCENARIO.mix;
   if (!isJsonObject(input))
     throw new UsageError('mix: must map operations to weights, such as "get: 30"', HINT);
-  for (const [name, weight] of Object.entries(input)) {
+  const weights = Object.entries(input).map(([name, text]) => [name, toNumber(text)] as const);
+  for (const [name, weight] of weights) {
     if (!Object.hasOwn(OPERATIONS, name)) throw unknownSettingError(name, OPERATION_NAMES);
     if (typeof weight !== 'number' || !(weight >= 0 && weight < Number.POSITIVE_INFINITY))
       throw new UsageError(`mix: ${name}: the weight must be a non-negative number`, HINT);
   }
-  if (Object.values(input).some((weight) => weight !== 0)) return input;
+  if (weights.some(([, weight]) => weight !== 0)) return Object.fromEntries(weights);
   throw new UsageError('mix: at least one operation needs a weight above 0', HINT);
 }
 
@@ -135,8 +147,6 @@ function unknownSettingError(name: string, validNames: readonly string[]): Usage
     HINT,
   );
 }
-
-const firstLine = (error: unknown): string => String((error as Error).message).split('\n')[0]!;
 
 interface ScheduleOptions {
   readonly perSecond: number;

@@ -1,11 +1,9 @@
 /**
  * Merges a member's settings from their sources. For each setting, the precedence is flag,
- * environment, config file, default. Strings are converted to numbers or booleans where they have
- * that form; validation is left to the settings schema.
+ * environment, config file, default. Conversion and validation are left to the settings schema.
  */
 import { findSimilarNames, formatDidYouMean } from '../../../common/lib/did-you-mean.js';
 import {
-  getSettingType,
   type ParsedOptions,
   parseSettings,
   type RawSetting,
@@ -84,15 +82,13 @@ async function readConfigFile(path: string | undefined): Promise<FileSettings> {
 
 function fromFlag(name: string, flags: ServeFlags): RawSetting | undefined {
   const value = flags[name.replace(/-./g, (pair) => pair[1]!.toUpperCase())];
-  return value === undefined
-    ? undefined
-    : { value: coerceValue(name, value), label: toFlagName(name) };
+  return value === undefined ? undefined : { value, label: toFlagName(name) };
 }
 
 function fromVariable(name: string, environment: Environment): RawSetting | undefined {
   const label = toEnvVariableName(name);
   const text = emptyToUndefined(environment[label]);
-  return text === undefined ? undefined : { value: coerceValue(name, text), label };
+  return text === undefined ? undefined : { value: text, label };
 }
 
 /**
@@ -101,19 +97,6 @@ function fromVariable(name: string, environment: Environment): RawSetting | unde
  */
 function emptyToUndefined(text: string | undefined): string | undefined {
   return text === '' ? undefined : text;
-}
-
-/**
- * Converts a string to the setting's type. A value that does not have the right form stays a
- * string, and the schema then rejects it.
- */
-function coerceValue(name: string, value: string | boolean): unknown {
-  const type = getSettingType(name);
-  if (type === 'number' && typeof value === 'string' && /^\d{1,9}$/.test(value)) {
-    return Number(value);
-  }
-  if (type === 'boolean' && (value === 'true' || value === 'false')) return value === 'true';
-  return value;
 }
 
 /**

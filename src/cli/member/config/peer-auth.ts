@@ -3,32 +3,45 @@
  * validates their combinations, and loads the files that they name. Error messages never include
  * the content of a secret file.
  */
-import { readFileSync, statSync } from 'node:fs';
+
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import type { Logger } from '../../../common/lib/environment.js';
+import { InvalidFileError } from '../../../common/lib/file-text.js';
+import { readTextFile } from '../../../common/lib/fs/read-text-file.js';
 import { Secret } from '../../../common/lib/secret.js';
 import { DEFAULT_CLUSTER_NAME } from '../../../common/model/cluster-epoch.js';
 import { SECRET_MODES, type SecretMode } from '../../../common/security/auth/join-secret.js';
 import { CredentialReloader } from '../../../common/security/tls/certificate-reloader.js';
 import { type CredentialFiles, readCredentials } from '../../../common/security/tls/credentials.js';
+import { choiceSchema } from '../../../common/yaml/values.js';
 import type { PeerAuthConfig } from '../../../server/member/disaster-recovery/recover.js';
 import type { MemberConfig } from '../../../server/member/main.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 import { JOIN_SECRET_BYTES_MAX, JOIN_SECRET_BYTES_MIN } from '../../limits.js';
 
-const FILE_RULE = 'must be a file';
-export const FILE_SCHEMA = v.pipe(v.string(FILE_RULE), v.nonEmpty(FILE_RULE));
+/** In YAML's double quotes, "C:\rollcall" has a carriage return, and would name another path. */
+export const pathSchema = (rule: string) =>
+  v.pipe(
+    v.string(rule),
+    v.nonEmpty(rule),
+    v.regex(
+      /^\P{Cc}*$/u,
+      `${rule} without control characters (put a Windows path in single quotes)`,
+    ),
+  );
+export const FILE_SCHEMA = pathSchema('must be a file');
 const TLS_MODES = ['accept', 'prefer', 'require'] as const;
 
 export const PEER_AUTH_SETTINGS = {
   'join-secret-file': FILE_SCHEMA,
-  'join-secret-mode': v.picklist(SECRET_MODES, `must be one of ${SECRET_MODES.join(', ')}`),
+  'join-secret-mode': choiceSchema(SECRET_MODES, `must be one of ${SECRET_MODES.join(', ')}`),
   'tls-dir': FILE_SCHEMA,
   'tls-cert': FILE_SCHEMA,
   'tls-key': FILE_SCHEMA,
   'tls-ca': FILE_SCHEMA,
-  tls: v.picklist(TLS_MODES, `must be one of ${TLS_MODES.join(', ')}`),
+  tls: choiceSchema(TLS_MODES, `must be one of ${TLS_MODES.join(', ')}`),
 } as const;
 
 const TLS_FILES = ['tls-cert', 'tls-key', 'tls-ca'] as const;
@@ -197,8 +210,10 @@ export function readJoinSecret(path: string): Secret<Uint8Array> {
 function readSmallFile(path: string): string {
   try {
     const stats = statSync(path);
-    if (stats.isFile() && stats.size <= JOIN_SECRET_BYTES_MAX) return readFileSync(path, 'utf8');
+    if (stats.isFile() && stats.size <= JOIN_SECRET_BYTES_MAX)
+      return readTextFile(path, JOIN_SECRET_BYTES_MAX);
   } catch (error) {
+    if (error instanceof InvalidFileError) throw joinSecretError(error.describe(path));
     throw joinSecretError(`cannot read the join secret: ${(error as Error).message}`);
   }
   throw joinSecretError(

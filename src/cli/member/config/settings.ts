@@ -9,11 +9,17 @@ import { isIP } from 'node:net';
 import { resolve } from 'node:path';
 import * as v from 'valibot';
 import { parseDuration } from '../../../common/lib/duration.js';
-import { formatHostPort, isLoopback, isPort, isWildcard } from '../../../common/lib/net/address.js';
+import {
+  formatHostPort,
+  isLoopback,
+  isWildcard,
+  PORT_MAX,
+} from '../../../common/lib/net/address.js';
 import { DEFAULT_CLUSTER_NAME } from '../../../common/model/cluster-epoch.js';
 import { CONNECTIONS_MAX } from '../../../common/model/limits.js';
 import { validateRegionName } from '../../../common/model/regions.js';
 import { ANY_MEMBER, validateMemberIdentity } from '../../../common/security/tls/uri-identity.js';
+import { BOOLEAN_SCHEMA, choiceSchema, integerSchema } from '../../../common/yaml/values.js';
 import type { ProtocolSettings } from '../../../protocols/api/protocol-adapter.js';
 import {
   IP_RANGES_VALIDATION,
@@ -37,6 +43,7 @@ import {
   PEER_AUTH_SETTINGS,
   type PeerAuthFiles,
   type PeerAuthSettings,
+  pathSchema,
   resolveTlsFiles,
   toPeerAuthConfig,
   validatePeerAuthSettings,
@@ -103,16 +110,9 @@ const BACKUP_EVERY_MS_MIN = 60_000;
  */
 const stringSchema = (isValid: (stringSchema: string) => boolean, rule: string) =>
   v.pipe(v.string(rule), v.check(isValid, rule));
-const numberSchema = (isValid: (numberSchema: number) => boolean, rule: string) =>
-  v.pipe(v.number(rule), v.check(isValid, rule));
-const integerUpTo = (max: number) =>
-  numberSchema(
-    (count) => Number.isInteger(count) && count >= 1 && count <= max,
-    `must be an integer from 1 to ${max}`,
-  );
+const integerUpTo = (max: number) => integerSchema(1, max, `must be an integer from 1 to ${max}`);
 
-const DIRECTORY_SCHEMA = stringSchema((path) => path !== '', 'must be a directory');
-const BOOLEAN_SCHEMA = v.boolean('must be true or false');
+const DIRECTORY_SCHEMA = pathSchema('must be a directory');
 
 const splitList = (list: string): string[] => list.split(',').map((part) => part.trim());
 const getPortSettingName = ({ name }: ListenerDefinition): string => `${name}-port`;
@@ -172,7 +172,7 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
       ),
       [
         getPortSettingName(protocol),
-        numberSchema(isPort, 'must be a port from 1 to 65535'),
+        integerSchema(1, PORT_MAX, `must be a port from 1 to ${PORT_MAX}`),
       ] as const,
     ]),
   ),
@@ -194,7 +194,7 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
     'must be a duration of at least one minute, such as 1h',
   ),
   'backup-keep': integerUpTo(10_000),
-  'log-level': v.picklist(LOG_LEVELS, `must be one of ${LOG_LEVELS.join(', ')}`),
+  'log-level': choiceSchema(LOG_LEVELS, `must be one of ${LOG_LEVELS.join(', ')}`),
 };
 
 interface Settings extends PeerAuthSettings {
@@ -247,10 +247,7 @@ const DEFAULTS: Readonly<Record<string, unknown>> = {
 const REQUIRED: readonly string[] = ['name', 'data-dir', 'initial-members'];
 
 export interface RawSetting {
-  /**
-   * The value as its source provides it: a string from a flag, or possibly a number or boolean from
-   * a file.
-   */
+  /** The value as its source provides it: text, a flag's boolean, or a file's list or map. */
   readonly value: unknown;
   /**
    * How error messages refer to the setting, for example "--name", "ROLLCALL_NAME" or "r1.yaml:3:
@@ -265,8 +262,6 @@ export type ParsedOptions =
   | { readonly ok: true; readonly options: MemberOptions; readonly settings: Settings }
   | { readonly ok: false; readonly errors: readonly string[] };
 
-/** Returns the schema type of a setting, such as "number" or "boolean". */
-export const getSettingType = (name: string): string => SETTINGS[name]!.type;
 export const toFlagName = (name: string): string => `--${name}`;
 export const toEnvVariableName = (name: string): string =>
   `ROLLCALL_${name.toUpperCase().replaceAll('-', '_')}`;
@@ -290,7 +285,9 @@ function parseSetting(name: string, rawSetting: RawSetting | undefined, isRequir
   const { label, value } = rawSetting;
   const parseResult = v.safeParse(SETTINGS[name]!, value);
   if (parseResult.success) return { value: parseResult.output, errors: [] };
-  return { errors: parseResult.issues.map((issue) => `${label} ${formatIssue(issue, value)}`) };
+  // The checks of one value may share a message.
+  const errors = new Set(parseResult.issues.map((issue) => `${label} ${formatIssue(issue)}`));
+  return { errors: [...errors] };
 }
 
 function describeMissingSetting(name: string): string {
@@ -304,8 +301,8 @@ function describeMissingSetting(name: string): string {
  * Formats a validation issue and appends the rejected value. Issues from a transform already quote
  * the value.
  */
-function formatIssue({ type, message }: v.GenericIssue, value: unknown): string {
-  return type === 'raw_transform' ? message : `${message}, not ${quote(value)}`;
+function formatIssue({ type, message, input }: v.GenericIssue): string {
+  return type === 'raw_transform' ? message : `${message}, not ${quote(input)}`;
 }
 
 /** Validates the constraints between settings and, if they hold, builds the member options. */

@@ -38,7 +38,7 @@ describe('benchmark scenario parsing', () => {
     'mix: 5',
     '- 1',
     'services: [',
-    'a: &a [1]\nb: *a',
+    'services: *a',
   ])('rejects the invalid scenario %s', async (text) => {
     await expect(parseScenario(text)).rejects.toThrowErrorMatchingSnapshot();
   });

@@ -87,7 +87,7 @@ test('a settings error names the flag, environment variable or file line that su
   };
   expect(await getErrors({ initialMembers, peerPort: '-1' }, {})).toMatchInlineSnapshot(`
     [
-      "--peer-port must be a port from 1 to 65535, not "-1"",
+      "--peer-port must be a port from 1 to 65535, not -1",
     ]
   `);
   expect(await getErrors({}, { ROLLCALL_INITIAL_MEMBERS: 'r2=a:1' })).toMatchInlineSnapshot(`
@@ -128,9 +128,8 @@ test.each<[string, string | Uint8Array]>([
   ['a list', '- name\n'],
   ['a text', 'name r1\n'],
   ['a tab', 'initial-members:\n\tr1: a:1\n'],
-  ['a byte order mark', '\uFEFFname: r1\n'],
-  ['an alias', 'name: &a r1\nlisten: *a\n'],
-  ['an anchor', 'name: &a r1\n'],
+  ['an alias without an anchor', 'listen: *a\n'],
+  ['null', 'name: r1\ntls-dir: null\n'],
   ['a YAML merge key', 'name: r1\n<<: {listen: b}\n'],
   ['a tag', 'name: !!binary aGk=\n'],
   ['an unknown YAML tag', 'name: !env HOME\n'],
@@ -140,7 +139,7 @@ test.each<[string, string | Uint8Array]>([
   ['very deep nesting', `name: ${'['.repeat(30_000)}${']'.repeat(30_000)}`],
   [
     'a YAML alias bomb',
-    `a: &a [x,x]\nb: &b [*a,*a]\nc: &c [*b,*b]\n${'d: [*c,*c,*c]\n'.repeat(9)}`,
+    `a0: &a0 x\n${Array.from({ length: 40 }, (_, i) => `a${i + 1}: &a${i + 1} [*a${i}, *a${i}]\n`).join('')}`,
   ],
   ['more bytes than the size limit', '# '.repeat(CONFIG_BYTES_MAX)],
   ['UTF-16', Buffer.from('\uFEFFname: r1\n', 'utf16le')],
@@ -156,12 +155,12 @@ test.each<[string, string | Uint8Array]>([
 test.each<[string, string]>([
   ['a negative port', 'client-port: -1'],
   ['NaN', 'client-port: .nan'],
-  ['a quoted port', 'client-port: "9"'],
+  ['a Windows path in double quotes', 'data-dir: "C:\\rollcall"'],
+  ['an empty list of networks', 'consul-checks:'],
   ['empty', 'client-port:'],
   ['a map', 'listen: {a: b}'],
   ['a cluster name that is invalid in certificates', 'cluster: My Cluster'],
   ['"yes" instead of a boolean', 'insecure: yes'],
-  ['an octal name', 'name: 0o17'],
   ['a sequence', 'initial-members: [r1]'],
   ['a number as address', 'initial-members: {r1: 5}'],
   ['a duplicate address', 'initial-members: {r1: "a:1", r2: "a:1"}'],

@@ -1,0 +1,195 @@
+/**
+ * The reader of all YAML that users write. Every scalar is text, whether or not it has quotes, so
+ * that `version: 1.10` is not 1.1, and `port: "80"` is a port. The schemas of `values.ts` convert it.
+ *
+ * Time and memory are linear in the input. This is why the reader resolves aliases and finds duplicate
+ * keys itself: the library does both in quadratic time, and checks no size or depth.
+ */
+import {
+  Composer,
+  CST,
+  isAlias,
+  isScalar,
+  isSeq,
+  Lexer,
+  LineCounter,
+  type ParsedNode,
+  Parser,
+  type YAMLError,
+  type YAMLMap,
+} from 'yaml';
+import { formatSizeLimit, InvalidFileError, NOT_UTF8_MESSAGE } from '../lib/file-text.js';
+import { YAML_ALIASED_LENGTH_MAX, YAML_DEPTH_MAX, YAML_DOCUMENT_LENGTH_MAX } from './limits.js';
+
+export interface YamlDocument {
+  /** Text, arrays and plain objects. The uses of an anchor share one value. */
+  readonly value: unknown;
+  /** Returns the line of a key or list item, or else of the nearest one above it. */
+  getLine(path?: readonly unknown[]): number;
+}
+
+const COMPOSER_OPTIONS = {
+  schema: 'failsafe',
+  resolveKnownTags: false,
+  merge: false,
+  uniqueKeys: false,
+} as const;
+const NULL_PATTERN = /^(~|null|Null|NULL)$/;
+
+/** Yields the documents that are not empty. Throws an InvalidFileError at the first error. */
+export function* readYamlDocuments(source: string): Generator<YamlDocument> {
+  // YAML counts a lone carriage return as a line break, but the library does not.
+  const text = source.replace(/\r\n?/g, '\n');
+  const lines = new LineCounter();
+  const composer = new Composer(COMPOSER_OPTIONS);
+  const builder = new ValueBuilder(lines);
+  const throwFirstError = (result: { errors: YAMLError[]; warnings: YAMLError[] }) => {
+    const error = result.errors[0] ?? result.warnings[0];
+    if (error !== undefined) throw errorAt(lines, error.pos[0], describeSyntaxError(error));
+  };
+  for (const document of composer.compose(parseWithinLimits(text, lines))) {
+    throwFirstError(document);
+    const root = document.contents;
+    if (root === null || isNull(root) || (isScalar(root) && root.value === '')) continue;
+    yield builder.buildDocument(root);
+  }
+  throwFirstError(composer.streamInfo());
+}
+
+/** Reads a file that may have only one document. Returns undefined if it is empty. */
+export function readYamlDocument(source: string): YamlDocument | undefined {
+  const [first, second] = readYamlDocuments(source);
+  if (second === undefined) return first;
+  throw new InvalidFileError('a second document begins: remove the "---"', second.getLine());
+}
+
+function errorAt(lines: LineCounter, offset: number, message: string): InvalidFileError {
+  return new InvalidFileError(message, lines.linePos(offset).line);
+}
+
+/** Does the work of `Parser.parse`, but stops at a limit before the memory is used. */
+function* parseWithinLimits(text: string, lines: LineCounter): Generator<CST.Token> {
+  const parser = new Parser(lines.addNewLine);
+  lines.addNewLine(0);
+  let documentOffset = 0;
+  for (const lexeme of new Lexer().lex(text)) {
+    // YAML allows no NUL. PowerShell's `>>` appends such text to a file that was valid.
+    if (lexeme.includes('\0')) throw errorAt(lines, parser.offset, NOT_UTF8_MESSAGE);
+    const { offset, stack } = parser;
+    for (const token of parser.next(lexeme)) {
+      if (token.type === 'document') documentOffset = offset;
+      yield token;
+    }
+    if (parser.offset - documentOffset > YAML_DOCUMENT_LENGTH_MAX) {
+      const limit = formatSizeLimit(YAML_DOCUMENT_LENGTH_MAX);
+      throw errorAt(lines, documentOffset, `the document is larger than the limit of ${limit}`);
+    }
+    if (stack.length > YAML_DEPTH_MAX && stack.filter(CST.isCollection).length > YAML_DEPTH_MAX)
+      throw errorAt(lines, offset, `lists and maps are nested more than ${YAML_DEPTH_MAX} deep`);
+  }
+  yield* parser.end();
+}
+
+/** Drops the library's advice for programmers, and adds some for users. */
+function describeSyntaxError({ code, message }: YAMLError): string {
+  const summary = message.split(/[\n;]/)[0]!;
+  if (code === 'TAB_AS_INDENT') return `${summary}: use spaces`;
+  return code === 'BAD_DQ_ESCAPE' ? `${summary}: put a Windows path in single quotes` : summary;
+}
+
+function isNull(node: ParsedNode): boolean {
+  return isScalar(node) && node.type === 'PLAIN' && NULL_PATTERN.test(node.source);
+}
+
+/** Converts the documents of one file into plain values. */
+class ValueBuilder {
+  readonly #lines: LineCounter;
+  /** The length of an anchor's text includes that of the aliases in it. */
+  #anchors = new Map<string, { readonly value: unknown; readonly length: number }>();
+  /** For each list and map of the document, the offset of each item or key. */
+  #offsets = new Map<unknown, Map<unknown, number>>();
+  #aliasedLength = 0;
+
+  constructor(lines: LineCounter) {
+    this.#lines = lines;
+  }
+
+  buildDocument(root: ParsedNode): YamlDocument {
+    this.#anchors = new Map();
+    this.#offsets = new Map();
+    const offsets = this.#offsets;
+    const value = this.#build(root);
+    const [rootOffset] = root.range;
+    const getLine = (path: readonly unknown[] = []) => {
+      let parent = value;
+      let offset = rootOffset;
+      for (const key of path) {
+        const keyOffset = offsets.get(parent)?.get(key);
+        if (keyOffset === undefined) break;
+        offset = keyOffset;
+        parent = Reflect.get(parent as object, key as string);
+      }
+      return this.#lines.linePos(offset).line;
+    };
+    return { value, getLine };
+  }
+
+  #build(node: ParsedNode | null): unknown {
+    if (node === null) return '';
+    if (isAlias(node)) return this.#resolveAlias(node, node.source);
+    const aliasedBefore = this.#aliasedLength;
+    const value = isScalar(node)
+      ? node.source
+      : isSeq(node)
+        ? this.#buildList(node.items)
+        : this.#buildMap(node);
+    if (node.anchor !== undefined) {
+      const length = node.range[1] - node.range[0] + this.#aliasedLength - aliasedBefore;
+      this.#anchors.set(node.anchor, { value, length });
+    }
+    return value;
+  }
+
+  /** A template that lacks a value may write null, which must not become the name of something. */
+  #buildValue(node: ParsedNode | null): unknown {
+    if (node !== null && isNull(node))
+      throw this.#errorAt(node, `${node} is not a value: remove it, or put it in quotes`);
+    return this.#build(node);
+  }
+
+  #buildList(items: readonly ParsedNode[]): unknown[] {
+    const list = items.map((item) => this.#buildValue(item));
+    this.#offsets.set(list, new Map(items.map((item, index) => [index, item.range[0]])));
+    return list;
+  }
+
+  #buildMap({ items }: YAMLMap.Parsed): object {
+    const offsets = new Map<string, number>();
+    const entries = items.map(({ key, value }) => {
+      const name = this.#build(key);
+      if (typeof name !== 'string')
+        throw this.#errorAt(key, 'a key must be text, not a list or a map');
+      if (offsets.has(name)) throw this.#errorAt(key, `the key "${name}" appears twice`);
+      offsets.set(name, key.range[0]);
+      return [name, this.#buildValue(value)];
+    });
+    // Unlike an assignment, this makes "__proto__" an ordinary key.
+    const map = Object.fromEntries(entries);
+    this.#offsets.set(map, offsets);
+    return map;
+  }
+
+  #resolveAlias(node: ParsedNode, name: string): unknown {
+    const anchor = this.#anchors.get(name);
+    if (anchor === undefined)
+      throw this.#errorAt(node, `unknown alias *${name}: put the text in quotes`);
+    this.#aliasedLength += anchor.length;
+    if (this.#aliasedLength <= YAML_ALIASED_LENGTH_MAX) return anchor.value;
+    const limit = formatSizeLimit(YAML_ALIASED_LENGTH_MAX);
+    throw this.#errorAt(node, `aliases stand for more than the limit of ${limit}: split the file`);
+  }
+
+  #errorAt(node: ParsedNode, message: string): InvalidFileError {
+    return errorAt(this.#lines, node.range[0], message);
+  }
+}
