@@ -8,6 +8,7 @@
 import {
   Composer,
   CST,
+  type Document,
   isAlias,
   isScalar,
   isSeq,
@@ -28,6 +29,8 @@ export interface YamlDocument {
   getLine(path?: readonly unknown[]): number;
 }
 
+type Token = CST.Token | 'document-start';
+
 const COMPOSER_OPTIONS = {
   schema: 'failsafe',
   resolveKnownTags: false,
@@ -47,7 +50,7 @@ export function* readYamlDocuments(source: string): Generator<YamlDocument> {
     const error = result.errors[0] ?? result.warnings[0];
     if (error !== undefined) throw errorAt(lines, error.pos[0], describeSyntaxError(error));
   };
-  for (const document of composer.compose(parseWithinLimits(text, lines))) {
+  for (const document of compose(composer, parseWithinLimits(text, lines))) {
     throwFirstError(document);
     const root = document.contents;
     if (root === null || isNull(root) || (isScalar(root) && root.value === '')) continue;
@@ -67,8 +70,11 @@ function errorAt(lines: LineCounter, offset: number, message: string): InvalidFi
   return new InvalidFileError(message, lines.linePos(offset).line);
 }
 
-/** Does the work of `Parser.parse`, but stops at a limit before the memory is used. */
-function* parseWithinLimits(text: string, lines: LineCounter): Generator<CST.Token> {
+/**
+ * Does the work of `Parser.parse`, but stops at a limit before the memory is used, and also reports
+ * where each document begins.
+ */
+function* parseWithinLimits(text: string, lines: LineCounter): Generator<Token> {
   const parser = new Parser(lines.addNewLine);
   lines.addNewLine(0);
   let documentOffset = 0;
@@ -76,10 +82,13 @@ function* parseWithinLimits(text: string, lines: LineCounter): Generator<CST.Tok
     // YAML allows no NUL. PowerShell's `>>` appends such text to a file that was valid.
     if (lexeme.includes('\0')) throw errorAt(lines, parser.offset, NOT_UTF8_MESSAGE);
     const { offset, stack } = parser;
+    const [previousRoot] = stack;
     for (const token of parser.next(lexeme)) {
       if (token.type === 'document') documentOffset = offset;
       yield token;
+      if (token.type === 'error') return;
     }
+    if (stack[0] !== previousRoot && stack[0]?.type === 'document') yield 'document-start';
     if (parser.offset - documentOffset > YAML_DOCUMENT_LENGTH_MAX) {
       const limit = formatSizeLimit(YAML_DOCUMENT_LENGTH_MAX);
       throw errorAt(lines, documentOffset, `the document is larger than the limit of ${limit}`);
@@ -88,6 +97,26 @@ function* parseWithinLimits(text: string, lines: LineCounter): Generator<CST.Tok
       throw errorAt(lines, offset, `lists and maps are nested more than ${YAML_DEPTH_MAX} deep`);
   }
   yield* parser.end();
+}
+
+/**
+ * Does the work of `Composer.compose`, but without stack traces. The library creates an Error for
+ * every mistake in a document, and the traces of 256 KiB of mistakes would exhaust the heap. So would
+ * two dense documents, so each is released before the next is parsed.
+ */
+function* compose(composer: Composer, tokens: Iterable<Token>): Generator<Document.Parsed> {
+  for (const token of tokens) {
+    const { stackTraceLimit } = Error;
+    let documents: Document.Parsed[];
+    Error.stackTraceLimit = 0;
+    try {
+      documents = [...(token === 'document-start' ? composer.end() : composer.next(token))];
+    } finally {
+      Error.stackTraceLimit = stackTraceLimit;
+    }
+    yield* documents;
+  }
+  yield* composer.end();
 }
 
 /** Drops the library's advice for programmers, and adds some for users. */
@@ -106,8 +135,8 @@ class ValueBuilder {
   readonly #lines: LineCounter;
   /** The length of an anchor's text includes that of the aliases in it. */
   #anchors = new Map<string, { readonly value: unknown; readonly length: number }>();
-  /** For each list and map of the document, the offset of each item or key. */
-  #offsets = new Map<unknown, Map<unknown, number>>();
+  /** For each list and map of the document, the offsets of its items or keys. */
+  #offsets = new Map<unknown, readonly number[] | ReadonlyMap<unknown, number>>();
   #aliasedLength = 0;
 
   constructor(lines: LineCounter) {
@@ -124,7 +153,9 @@ class ValueBuilder {
       let parent = value;
       let offset = rootOffset;
       for (const key of path) {
-        const keyOffset = offsets.get(parent)?.get(key);
+        const children = offsets.get(parent);
+        const keyOffset =
+          children && ('get' in children ? children.get(key) : children[Number(key)]);
         if (keyOffset === undefined) break;
         offset = keyOffset;
         parent = Reflect.get(parent as object, key as string);
@@ -159,7 +190,10 @@ class ValueBuilder {
 
   #buildList(items: readonly ParsedNode[]): unknown[] {
     const list = items.map((item) => this.#buildValue(item));
-    this.#offsets.set(list, new Map(items.map((item, index) => [index, item.range[0]])));
+    this.#offsets.set(
+      list,
+      items.map((item) => item.range[0]),
+    );
     return list;
   }
 

@@ -1,6 +1,8 @@
 /** Tests that docs/reference/limits.md gives the values that the code uses. */
+
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { FILE_BYTES_MAX } from '../../../src/agent/config/load-config.js';
 import { CONTAINERS_MAX } from '../../../src/agent/containers/limits.js';
 import * as proxy from '../../../src/agent/proxy/limits.js';
 import * as registry from '../../../src/agent/registry/limits.js';
@@ -11,6 +13,7 @@ import * as clients from '../../../src/common/model/client-limits.js';
 import * as model from '../../../src/common/model/limits.js';
 import { LINK_SERVICES_MAX, REGION_LINKS_MAX } from '../../../src/common/model/regions.js';
 import { CREDENTIAL_FILE_BYTES_MAX } from '../../../src/common/security/limits.js';
+import * as yaml from '../../../src/common/yaml/limits.js';
 import * as consul from '../../../src/protocols/consul/limits.js';
 import { DNS_QUERIES_PER_SECOND_MAX } from '../../../src/protocols/dns/limits.js';
 import * as xds from '../../../src/protocols/xds/limits.js';
@@ -25,8 +28,14 @@ const UNITS = { KiB: 1024, MiB: 1024 * 1024, s: 1_000, min: 60_000 };
 /** The first words of a row, and its numbers in bytes, milliseconds or items. */
 const LIMITS: Record<string, number | number[]> = {
   "A member's configuration": cli.CONFIG_BYTES_MAX,
+  'A service file': FILE_BYTES_MAX,
+  'All files of one': cli.APPLY_BYTES_MAX,
+  'One YAML document': yaml.YAML_DOCUMENT_LENGTH_MAX,
+  'The nesting': yaml.YAML_DEPTH_MAX,
+  'The text that': yaml.YAML_ALIASED_LENGTH_MAX,
+  'The contexts file': cli.CONTEXTS_BYTES_MAX,
   'A line of': cli.EXPORT_LINE_BYTES_MAX,
-  'A certificate': CREDENTIAL_FILE_BYTES_MAX,
+  'A token file': CREDENTIAL_FILE_BYTES_MAX,
   'A join secret': cli.JOIN_SECRET_BYTES_MAX,
   'The key set': model.JWKS_BYTES_MAX,
   'The value of a node': model.NODE_DATA_BYTES_MAX,
@@ -83,6 +92,7 @@ const LIMITS: Record<string, number | number[]> = {
   'xDS: a request': [xds.RESOURCE_NAMES_MAX, xds.XDS_REQUEST_BYTES_MAX],
   'xDS: a response': xds.XDS_RESPONSE_BYTES_MAX,
   'Consul: a value': consul.CONSUL_KV_BODY_BYTES_MAX,
+  'Consul: operations': consul.CONSUL_TXN_OPERATIONS_MAX,
   'Consul: segments': consul.CONSUL_KEY_SEGMENTS_MAX,
   'Consul: the keys': consul.CONSUL_KV_READ_BYTES_MAX,
   'Consul: a filter': [consul.CONSUL_FILTER_LENGTH_MAX, consul.CONSUL_FILTER_DEPTH_MAX],

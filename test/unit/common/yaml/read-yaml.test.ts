@@ -1,7 +1,7 @@
 /** Tests the YAML reader: that it agrees with the library, and its limits. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
-import { parse, stringify } from 'yaml';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { Composer, parse, parseAllDocuments, stringify } from 'yaml';
 import { InvalidFileError } from '../../../../src/common/lib/file-text.js';
 import {
   YAML_ALIASED_LENGTH_MAX,
@@ -36,13 +36,16 @@ test('any tree of text is read back as it was written, with any line ends', () =
   );
 });
 
-test('any sequence of YAML tokens gives values or an InvalidFileError with a line', () => {
+test('any sequence of tokens is valid YAML, or gives an InvalidFileError with a line', () => {
   const tokens =
     'a|: |:|- |? |[|]|{|}|,|&x |*x|!!str |!x |\n|  |\t|"|#|---\n|...\n|%YAML 1.1\n|>|~';
   fc.assert(
     fc.property(fc.array(fc.constantFrom(...tokens.split('|'))), (parts) => {
+      const text = parts.join('');
       try {
-        read(parts.join(''));
+        read(text);
+        const documents = parseAllDocuments(text, { schema: 'failsafe', uniqueKeys: false });
+        expect(documents.flatMap(({ errors }) => errors)).toEqual([]);
       } catch (error) {
         if (!(error instanceof InvalidFileError)) throw error;
         expect(error.line).toBeGreaterThan(0);
@@ -101,4 +104,27 @@ test('aliases of aliases count with all that they stand for', () => {
 
 test.each(['&a [*a]', '&a x\n---\n*a', '[*a, &a x]'])('the alias in %j is unknown', (text) => {
   expect(() => read(text)).toThrow('unknown alias *a');
+});
+
+test('reading ends at a stray token, so later text has no cost', () => {
+  expect(() => read(']'.repeat(2 * YAML_DOCUMENT_LENGTH_MAX))).toThrow(errorAt(1, 'Unexpected'));
+});
+
+test('the mistakes of a document take no stack traces, and later errors have theirs', () => {
+  const { stackTraceLimit } = Error;
+  const limits = new Set();
+  const next = Composer.prototype.next;
+  const spy = vi.spyOn(Composer.prototype, 'next').mockImplementation(function (token) {
+    limits.add(Error.stackTraceLimit);
+    return next.call(this, token);
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(() => read('[,,,]')).toThrow(errorAt(1, 'Unexpected'));
+  expect([[...limits], Error.stackTraceLimit]).toEqual([[0], stackTraceLimit]);
+});
+
+test('a document is yielded before the next one is parsed', () => {
+  const documents = readYamlDocuments(`a\n...\n---\nb\n---\n${'['.repeat(100)}`);
+  expect([documents.next().value.value, documents.next().value.value]).toEqual(['a', 'b']);
+  expect(() => documents.next()).toThrow(errorAt(6, 'nested'));
 });
