@@ -90,7 +90,7 @@ test('the keys of an issuer may have a byte order mark, but not be UTF-16', asyn
   const path = join(dir, 'keys.json');
   const setKeys = async (content: string | Buffer) => {
     writeFileSync(path, content);
-    await run(`access issuer set ci --issuer https://ci.invalid --audience a --keys @${path}`);
+    await run(`access issuer set ci https://ci.invalid --audience a --keys @${path}`);
     return run('export');
   };
   expect(await setKeys(`\uFEFF${text}`)).toBe(await setKeys(text));
