@@ -15,13 +15,15 @@ test('the state that a member has loaded is freed once a snapshot replaces it', 
   });
   const { config } = await stopFollower(cluster);
   const others = [...cluster.running.values()];
-  const { revision } = getCore(others[0]!).tree;
-  for (let i = 0; others.some((member) => getCore(member).raft.trimmedIndex <= revision + 1); i++)
+  // The stopped member may have had more of the log than the other follower.
+  const lastIndex = Math.max(...others.map((member) => getCore(member).raft.lastIndex));
+  for (let i = 0; others.some((member) => getCore(member).raft.trimmedIndex <= lastIndex + 1); i++)
     await write(others[0]!, `/after-${i}`);
 
   const member = await startMember(config);
   cluster.running.set(config.name, member);
   const loaded = new WeakRef(getCore(member).tree);
+  await expect.poll(() => getCore(member).tree === loaded.deref()).toBe(false);
   const isFreed = () => {
     collectGarbage();
     return loaded.deref() === undefined;
