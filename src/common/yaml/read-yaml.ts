@@ -48,7 +48,10 @@ export function* readYamlDocuments(source: string): Generator<YamlDocument> {
   const builder = new ValueBuilder(lines);
   const throwFirstError = (result: { errors: YAMLError[]; warnings: YAMLError[] }) => {
     const error = result.errors[0] ?? result.warnings[0];
-    if (error !== undefined) throw errorAt(lines, error.pos[0], describeSyntaxError(error));
+    if (error === undefined) return;
+    const { line } = lines.linePos(error.pos[0]);
+    const lineText = text.slice(lines.lineStarts[line - 1], lines.lineStarts[line]);
+    throw new InvalidFileError(describeSyntaxError(error, lineText), line);
   };
   for (const document of compose(composer, parseWithinLimits(text, lines))) {
     throwFirstError(document);
@@ -119,10 +122,11 @@ function* compose(composer: Composer, tokens: Iterable<Token>): Generator<Docume
   yield* composer.end();
 }
 
-/** Drops the library's advice for programmers, and adds some for users. */
-function describeSyntaxError({ code, message }: YAMLError): string {
+/** Drops the library's advice for programmers, and names the causes that an editor does not show. */
+function describeSyntaxError({ code, message }: YAMLError, lineText: string): string {
+  if (/^ *\t/.test(lineText)) return 'Tabs are not allowed as indentation: use spaces';
   const summary = message.split(/[\n;]/)[0]!;
-  if (code === 'TAB_AS_INDENT') return `${summary}: use spaces`;
+  if (lineText.includes('\u00A0')) return `${summary}: replace the no-break space with a space`;
   return code === 'BAD_DQ_ESCAPE' ? `${summary}: put a Windows path in single quotes` : summary;
 }
 
@@ -165,8 +169,7 @@ class ValueBuilder {
     return { value, getLine };
   }
 
-  #build(node: ParsedNode | null): unknown {
-    if (node === null) return '';
+  #build(node: ParsedNode): unknown {
     if (isAlias(node)) return this.#resolveAlias(node, node.source);
     const aliasedBefore = this.#aliasedLength;
     const value = isScalar(node)
@@ -182,8 +185,8 @@ class ValueBuilder {
   }
 
   /** A template that lacks a value may write null, which must not become the name of something. */
-  #buildValue(node: ParsedNode | null): unknown {
-    if (node !== null && isNull(node))
+  #buildValue(node: ParsedNode): unknown {
+    if (isNull(node))
       throw this.#errorAt(node, `${node} is not a value: remove it, or put it in quotes`);
     return this.#build(node);
   }
@@ -204,6 +207,9 @@ class ValueBuilder {
       if (typeof name !== 'string')
         throw this.#errorAt(key, 'a key must be text, not a list or a map');
       if (offsets.has(name)) throw this.#errorAt(key, `the key "${name}" appears twice`);
+      // YAML reads `{ a:b }` as the key "a:b".
+      if (value === null)
+        throw this.#errorAt(key, 'a key has no value: write a colon and a space after it');
       offsets.set(name, key.range[0]);
       return [name, this.#buildValue(value)];
     });

@@ -84,6 +84,7 @@ const YAML_MISTAKES: [string, string, string][] = [
   ['8080', 'null', 'null is not a value'],
   ['8080', '"C:\\data"', 'put a Windows path in single quotes'],
   ['\n  ', '\n\t', 'Tabs are not allowed as indentation'],
+  [': ', ':\u00A0', 'no-break space'],
   // PowerShell's `>>` appends UTF-16 without a byte order mark.
   ['8080\n', '8080\n#\0 \0b\0\r\0\n\0', 'not UTF-8'],
 ];
@@ -130,6 +131,8 @@ checks:
     ],
     mistakes: [
       ...YAML_MISTAKES,
+      ['rise: 1', 'rise:1', 'a colon and a space'],
+      ['\nport', '\n\tport', 'Tabs are not allowed as indentation'],
       ['false', 'no', 'must be true or false'],
       ['port', 'Port', 'did you mean port?'],
       ['ttl', 'TTL', 'did you mean ttl?'],
@@ -194,6 +197,7 @@ checks:
     mistakes: [
       ...YAML_MISTAKES,
       ['kind', 'Kind', 'unknown key "Kind": keys have only lowercase'],
+      ['expected: "3"', 'x-team:a', 'a colon and a space'],
       ['address: db', 'address:', 'address'],
     ],
   },

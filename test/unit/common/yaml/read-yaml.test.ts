@@ -56,7 +56,7 @@ test('any sequence of tokens is valid YAML, or gives an InvalidFileError with a 
 });
 
 test('empty documents are skipped, and a key without a value has empty text', () => {
-  expect(read('---\n# a\n---\nnull\n---\n{ a, b: , c: "null" }\n---\n')).toEqual([
+  expect(read('---\n# a\n---\nnull\n---\n{ a:, b: , c: "null" }\n---\n')).toEqual([
     { a: '', b: '', c: 'null' },
   ]);
 });
