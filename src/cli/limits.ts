@@ -36,10 +36,11 @@ export const QUEUED_INSTANCES_MAX = 4_000_000;
  */
 export const PENDING_LOOKUPS_MAX = 10_000;
 /**
- * Maximum size of all files of one `apply`: about 60,000 static instances. It holds them twice, as
- * they are declared and as the cluster has them, within 512 MiB.
+ * Maximum size of all files of one `apply`, and number of their resources: twice the access rules
+ * that a cluster may have. A run needs several KB of heap for each resource, and must fit in 512 MiB.
  */
-export const APPLY_BYTES_MAX = 8 * 1024 * 1024;
+export const APPLY_BYTES_MAX = 4 * 1024 * 1024;
+export const APPLY_RESOURCES_MAX = 20_000;
 /**
  * Maximum number of resources that `apply` reads or writes at once. They share round trips and log
  * syncs, and are few enough to finish within one request's timeout.

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { loadConfig } from '../../../src/agent/config/load-config.js';
 import { readDeclarations, validateExport } from '../../../src/cli/commands/apply/files.js';
-import { APPLY_BYTES_MAX } from '../../../src/cli/limits.js';
+import { APPLY_BYTES_MAX, APPLY_RESOURCES_MAX } from '../../../src/cli/limits.js';
 import { instance, setUp, toYaml } from './apply-setup.js';
 
 const NESTED = `${'['.repeat(2_000)}${']'.repeat(2_000)}`;
@@ -47,7 +47,7 @@ test('apply names a file beyond a limit, and changes nothing', async () => {
   const { apply, run } = await setUp();
   const valid = toYaml(instance('a/b'));
   for (const [text, error] of [
-    [valid.repeat(10e6 / valid.length), 'a.yaml: is larger than the limit of 8 MiB'],
+    [valid.repeat(10e6 / valid.length), 'a.yaml: is larger than the limit of 4 MiB'],
     [`${valid}kind: ${NESTED}`, 'a.yaml:3: lists and maps are nested'],
     [`${valid}grants: [${'a, '.repeat(100_000)}]`, 'a.yaml:2: the document is larger'],
     [`${valid}[&a ${'x'.repeat(9_999)}${', *a'.repeat(120)}]`, 'a.yaml:3: aliases stand for'],
@@ -61,6 +61,14 @@ test('apply adds up the sizes of its files before it parses one', () => {
   const dir = createDir({ 'a.yaml': half, 'b.yaml': half, 'c.yaml': '\n' });
   expect(() => readDeclarations(dir, 'default')).toThrow(
     `c.yaml: with this file, ${dir} is larger`,
+  );
+});
+
+test('apply counts the resources of all its files', () => {
+  const half = 'kind: Service\nname: a\n---\n'.repeat(APPLY_RESOURCES_MAX / 2);
+  const dir = createDir({ 'a.yaml': half, 'b.yaml': half, 'c.yaml': half });
+  expect(() => readDeclarations(dir, 'default')).toThrow(
+    `c.yaml:1: ${dir} has more than the limit`,
   );
 });
 

@@ -29,7 +29,7 @@ const UNITS = { KiB: 1024, MiB: 1024 * 1024, s: 1_000, min: 60_000 };
 const LIMITS: Record<string, number | number[]> = {
   "A member's configuration": cli.CONFIG_BYTES_MAX,
   'A service file': FILE_BYTES_MAX,
-  'All files of one': cli.APPLY_BYTES_MAX,
+  'All files of one': [cli.APPLY_BYTES_MAX, cli.APPLY_RESOURCES_MAX],
   'One YAML document': yaml.YAML_DOCUMENT_LENGTH_MAX,
   'The nesting': yaml.YAML_DEPTH_MAX,
   'The text that': yaml.YAML_ALIASED_LENGTH_MAX,

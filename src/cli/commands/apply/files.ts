@@ -13,7 +13,7 @@ import { readTextFile } from '../../../common/lib/fs/read-text-file.js';
 import { YAML_DOCUMENT_LENGTH_MAX } from '../../../common/yaml/limits.js';
 import { readYamlDocuments, type YamlDocument } from '../../../common/yaml/read-yaml.js';
 import { Failure } from '../../errors.js';
-import { APPLY_BYTES_MAX } from '../../limits.js';
+import { APPLY_BYTES_MAX, APPLY_RESOURCES_MAX } from '../../limits.js';
 import {
   parseResource,
   RESOURCE,
@@ -23,6 +23,7 @@ import {
 } from './resources.js';
 
 const UNCHANGED = 'nothing was changed';
+const SPLIT_HINT = 'apply each namespace on its own, with --namespace';
 const SCHEMA_FILE = 'rollcall.schema.json';
 const SCHEMA_COMMENT = `# yaml-language-server: $schema=${SCHEMA_FILE}\n`;
 /** The schema library omits these keys from a map without an error. */
@@ -59,16 +60,25 @@ export function readDeclarations(path: string, namespace: string): Declaration[]
     totalBytes += Buffer.byteLength(text);
     if (totalBytes <= APPLY_BYTES_MAX) return { file, text };
     const limit = formatSizeLimit(APPLY_BYTES_MAX);
-    throw invalidFile(file, `with this file, ${path} is larger than the limit of ${limit}`);
+    throw invalidFile(
+      file,
+      `with this file, ${path} is larger than the limit of ${limit}: ${SPLIT_HINT}`,
+    );
   });
-  return files.flatMap(({ file, text }) =>
-    withFileName(file, () =>
-      Array.from(readYamlDocuments(text), (document) => ({
-        resource: toResource(document, namespace),
-        position: `${file}:${document.getLine()}`,
-      })),
-    ),
-  );
+  const declarations: Declaration[] = [];
+  for (const { file, text } of files)
+    withFileName(file, () => {
+      for (const document of readYamlDocuments(text)) {
+        const position = `${file}:${document.getLine()}`;
+        if (declarations.length === APPLY_RESOURCES_MAX)
+          throw invalidFile(
+            position,
+            `${path} has more than the limit of ${APPLY_RESOURCES_MAX} resources: ${SPLIT_HINT}`,
+          );
+        declarations.push({ resource: toResource(document, namespace), position });
+      }
+    });
+  return declarations;
 }
 
 function listFiles(path: string): string[] {
