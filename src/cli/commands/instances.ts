@@ -70,9 +70,8 @@ export function withUsersColumn(
   );
   const formatTrafficShare = (row: Instance): string => {
     const { versions, percent, isIdle } = shareById.get(row.id)!;
-    return isIdle
-      ? `${describeVersionName(getVersion(row, policy))}: 0 % (idle)`
-      : `${versions}: ${percent} %`;
+    if (routed.has(row)) return `${versions}: ${percent} %`;
+    return `${describeVersionName(getVersion(row, policy))}: ${isIdle ? '0 % (idle)' : 'none'}`;
   };
   const toJsonRow = (instance: Instance) => ({
     ...toInstanceJson(instance),

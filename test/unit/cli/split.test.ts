@@ -252,6 +252,17 @@ test.for([
   },
 );
 
+test("the instance list shows no share for an instance that gets none of its version's traffic", () => {
+  const instances = [
+    ...makeService({ 7: 1 }).instances,
+    ...makeService({ 7: 1 }, { id: 'idle', weight: 0 }).instances,
+  ];
+  const split = { tag: 'version', value: '8', oldValues: ['7'], weight: 0, seed: 's' };
+  const { columns } = withUsersColumn({ split }, instances);
+  const cells = instances.map((item) => columns.at(-1)!.value(item));
+  expect(cells).toEqual(['version=7: 100 %', 'version=7: none']);
+});
+
 test('listing instances queries only one member, so an unresponsive member cannot block it', async () => {
   // The fake client has no `admin.service`, which would wait for the subscriber list of every
   // member.
