@@ -6,10 +6,10 @@ import {
   type MemoryBudgets,
   type MemoryLimits,
 } from '../../model/memory-budgets.js';
+import { readCgroupLimitBytes } from './cgroup-limit.js';
 
 export function readMemoryLimits(): MemoryLimits {
-  // 0, or more than the machine's memory, means that the process has no memory limit of its own.
-  const limitBytes = Math.min(process.constrainedMemory() || Infinity, totalmem());
+  const limitBytes = Math.min(readCgroupLimitBytes(), totalmem());
   return { limitBytes, heapMaxBytes: getHeapStatistics().heap_size_limit };
 }
 
