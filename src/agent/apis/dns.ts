@@ -6,7 +6,8 @@ import { extractHost, unmapIpv4 } from '../../common/lib/net/address.js';
 import { drainConnection } from '../../common/rpc/connection-drain.js';
 import { listenForClients } from '../../protocols/client-listener.js';
 import { DnsHandler } from '../../protocols/dns/handler.js';
-import { listenUdp, serveTcpConnection } from '../../protocols/dns/sockets.js';
+import { serveTcpConnection } from '../../protocols/dns/tcp-connection.js';
+import { UdpListener } from '../../protocols/dns/udp-listener.js';
 import { createEnvironment } from '../../protocols/environment.js';
 import { SlowClientMonitor } from '../../protocols/slow-clients.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
@@ -58,7 +59,7 @@ export async function startDns(
     },
   });
   const fd = context.inheritedSockets?.claimDatagram(listener.address);
-  const udpSockets = await listenUdp(handler, listener.address, fd).catch((error: unknown) => {
+  const udp = await UdpListener.open(handler, listener.address, fd).catch((error: unknown) => {
     listener.close();
     throw error;
   });
@@ -66,7 +67,7 @@ export async function startDns(
     address: listener.address,
     close: async (timeoutMs) => {
       listener.close();
-      for (const socket of udpSockets) socket.close();
+      udp.close();
       const options = { time, timeoutMs, isBusy: () => false };
       await Promise.all([...tcpSockets].map((socket) => drainConnection(socket, options)));
     },

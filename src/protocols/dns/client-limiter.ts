@@ -10,12 +10,16 @@ import type { CachedService } from './backend.js';
 import { DNS_QUERIES_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from './limits.js';
 import type { Reply } from './wire/record-encoder.js';
 
-/** Loopback, link-local and private ranges, which are not routable from the internet. */
+/**
+ * Loopback, link-local and private ranges, which are not routable from the internet. They include
+ * the shared address space of RFC 6598, which pod networks use.
+ */
 export const PRIVATE_RANGES = [
   '127.0.0.0/8',
   '10.0.0.0/8',
   '172.16.0.0/12',
   '192.168.0.0/16',
+  '100.64.0.0/10',
   '169.254.0.0/16',
   '::1',
   'fc00::/7',

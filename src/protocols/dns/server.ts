@@ -7,7 +7,8 @@ import { createEnvironment } from '../environment.js';
 import { SlowClientMonitor } from '../slow-clients.js';
 import { DnsHandler } from './handler.js';
 import { MemberDnsBackend } from './member-backend.js';
-import { listenUdp, serveTcpConnection } from './sockets.js';
+import { serveTcpConnection } from './tcp-connection.js';
+import { UdpListener } from './udp-listener.js';
 
 export async function startDnsServer(context: ProtocolContext): Promise<ProtocolServer> {
   const backend = new MemberDnsBackend(context);
@@ -28,7 +29,7 @@ export async function startDnsServer(context: ProtocolContext): Promise<Protocol
       void serveTcpConnection(handler, { socket, address }, slowClients);
     },
   });
-  const udpSockets = await listenUdp(handler, listener.address).catch((error: unknown) => {
+  const udp = await UdpListener.open(handler, listener.address).catch((error: unknown) => {
     listener.close();
     backend.close();
     throw error;
@@ -36,7 +37,7 @@ export async function startDnsServer(context: ProtocolContext): Promise<Protocol
   return {
     address: listener.address,
     close: async () => {
-      for (const socket of udpSockets) socket.close();
+      udp.close();
       listener.close();
       backend.close();
     },

@@ -44,6 +44,12 @@ test('DNS queries are allowed from loopback and private networks by default, or 
   expect(parseIpRanges('10.0.0.0/8,web')).toBeUndefined();
 });
 
+test('DNS queries are allowed from the shared address space, 100.64.0.0/10, by default', () => {
+  const addresses = ['100.63.255.255', '100.64.0.0', '100.127.255.255', '100.128.0.0'];
+  const limiter = createDefaultLimiter();
+  expect(addresses.map((it) => limiter.isAllowed(it))).toEqual([false, true, true, false]);
+});
+
 test('each DNS client has its own per-second query limit', () => {
   const limiter = createDefaultLimiter();
   const limit = DNS_QUERIES_PER_SECOND_MAX;

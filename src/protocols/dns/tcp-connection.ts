@@ -1,93 +1,11 @@
-/** Serves DNS queries on UDP sockets and TCP connections. */
-import {
-  type BindOptions,
-  createSocket,
-  type Socket as PacketSocket,
-  type RemoteInfo,
-} from 'node:dgram';
-import { lookup } from 'node:dns/promises';
+/** Serves DNS queries on TCP connections. */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
-import { parseHostPort, unmapIpv4 } from '../../common/lib/net/address.js';
 import type { SlowClientMonitor } from '../slow-clients.js';
 import type { DnsClient } from './client-limiter.js';
 import type { DnsHandler } from './handler.js';
 import { DNS_IDLE_MS_MAX } from './limits.js';
 import { HEADER_BYTES, MESSAGE_BYTES_MAX } from './wire/codes.js';
-
-/**
- * The size of the UDP receive buffer, which holds a few thousand queries while the member is busy.
- */
-const RECEIVE_BUFFER_BYTES = 1024 * 1024;
-
-/**
- * Binds a UDP socket on every address of the host. Rejects with the system error if any bind fails.
- * An inherited IPv4 socket takes precedence.
- */
-export async function listenUdp(
-  handler: DnsHandler,
-  listenAddress: string,
-  inheritedFd?: number,
-): Promise<readonly PacketSocket[]> {
-  if (inheritedFd !== undefined) return [await listen(handler, { fd: inheritedFd, family: 4 })];
-  const { host, port } = parseHostPort(listenAddress)!;
-  const sockets: PacketSocket[] = [];
-  try {
-    for (const { address, family } of await lookup(host, { all: true }))
-      sockets.push(await listen(handler, { address, port, family }));
-    return sockets;
-  } catch (error) {
-    for (const socket of sockets) socket.close();
-    throw error;
-  }
-}
-
-function listen(
-  handler: DnsHandler,
-  { family, ...bindOptions }: BindOptions & { readonly family: number },
-): Promise<PacketSocket> {
-  const socket = createSocket({
-    type: family === 4 ? 'udp4' : 'udp6',
-    recvBufferSize: RECEIVE_BUFFER_BYTES,
-    // Responses always go to an IP address, so skip name resolution.
-    lookup: (host, _, callback) => callback(null, host, family),
-  });
-  socket.on('message', (message, remoteInfo) => receive(handler, socket, message, remoteInfo));
-  return new Promise((resolve, reject) => {
-    socket.once('error', reject);
-    socket.bind(bindOptions, () => {
-      socket.off('error', reject);
-      // Ignore send errors: the client retries its query.
-      socket.on('error', () => {});
-      resolve(socket);
-    });
-  });
-}
-
-function receive(
-  handler: DnsHandler,
-  socket: PacketSocket,
-  message: Buffer,
-  remoteInfo: RemoteInfo,
-): void {
-  const client = handler.clientLimiter.admit(unmapIpv4(remoteInfo.address), handler.deps.nowMs());
-  if (client === 'silent') return handler.ignore();
-  const response =
-    client === 'refused' ? handler.refuse(message) : handler.handleQuery({ message, client });
-  if (response instanceof Promise)
-    void response.then((asyncResponse) => send(socket, asyncResponse, remoteInfo));
-  else if (response !== undefined) send(socket, response, remoteInfo);
-}
-
-/**
- * Sends a UDP response. Without a completion callback, Node.js sends it immediately. Errors are
- * ignored because the socket may have been closed in the meantime.
- */
-function send(socket: PacketSocket, response: Buffer, { port, address }: RemoteInfo): void {
-  try {
-    socket.send(response, port, address);
-  } catch {}
-}
 
 /** Maximum size of a query over TCP: enough for a name and any additional records. */
 const QUERY_BYTES_MAX = 4_096;
