@@ -23,6 +23,7 @@ import { READ_BYTES_MIN, UNAUTHORIZED_CALLS_MAX } from '../../common/model/limit
 import { isFromThisMachine } from '../client-listener.js';
 import { RequestScheduler } from '../request-scheduler.js';
 import { getSendBudget } from '../send-budget.js';
+import { GRPC_RESET_LIMIT, RESET_SESSION_OPTIONS, StreamResetLimiter } from '../stream-resets.js';
 import { UNFINISHED_REQUESTS_BYTES_MAX } from './limits.js';
 import {
   type CallConnection,
@@ -103,6 +104,7 @@ export class Connection implements CallConnection {
   readonly #shared: SharedServerState;
   readonly #session: ServerHttp2Session;
   readonly #socket: Socket;
+  readonly #resets: StreamResetLimiter;
   /** Set while a keepalive ping is waiting for its response. */
   #pingTimer: NodeJS.Timeout | undefined;
   #bytesRead = 0;
@@ -149,6 +151,7 @@ export class Connection implements CallConnection {
     this.#shared = serverState;
     this.#session = session;
     this.#socket = socket;
+    this.#resets = new StreamResetLimiter(session, options.time, GRPC_RESET_LIMIT);
     session.on('stream', (stream, headers) => this.#onStream(stream, headers));
     session.on('close', () => {
       clearTimeout(this.#pingTimer);
@@ -183,6 +186,10 @@ export class Connection implements CallConnection {
   onCallEnded(): void {
     this.#calls--;
     if (!this.#isAuthorized) this.#shared.unauthorizedUsage.calls--;
+  }
+
+  onStreamReset(): void {
+    this.#resets.onReset();
   }
 
   reserveRequestBytes(bytes: number): boolean {
@@ -221,7 +228,7 @@ export class Connection implements CallConnection {
       return stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
     this.#streams++;
     this.#updateAccount();
-    stream.on('close', this.#onStreamClosed);
+    stream.on('close', () => this.#onStreamClosed(stream));
     if (!headers['content-type']?.startsWith('application/grpc'))
       return stream.respond({ ':status': 415 }, { endStream: true });
     const { routes, scheduler, unauthorizedUsage } = this.#shared;
@@ -238,10 +245,11 @@ export class Connection implements CallConnection {
     });
   }
 
-  readonly #onStreamClosed = (): void => {
+  #onStreamClosed(stream: ServerHttp2Stream): void {
     this.#streams--;
     this.#updateAccount();
-  };
+    this.#resets.onStreamClosed(stream);
+  }
 
   /**
    * Returns whether an unauthorized client has too many calls. While such clients together hold too
@@ -306,13 +314,17 @@ export class Connection implements CallConnection {
   #sendPing(): void {
     if (this.#session.destroyed) return;
     this.#awaitPingAck(PING_TIMEOUT_STEPS);
-    this.#session.ping((error) => {
+    const onAck = (error: Error | null): void => {
       // A ping error means that the connection was closed in the meantime, so there is nothing left
       // to monitor.
       if (error !== null) return;
       clearTimeout(this.#pingTimer);
       this.#pingTimer = undefined;
-    });
+    };
+    // Node.js sends no ping after a GOAWAY of either side, although the open calls continue.
+    // SETTINGS must be acknowledged too.
+    if (this.#session.closed) this.#session.settings({}, onAck);
+    else this.#session.ping(onAck);
   }
 
   /**
@@ -370,6 +382,7 @@ export class WireServer {
   accept(socket: Socket, client: Caller): Connection {
     const { streamsMax, sessionMegabytes } = this.#options;
     const session = performServerHandshake(socket, {
+      ...RESET_SESSION_OPTIONS,
       maxSessionMemory: sessionMegabytes,
       settings: { maxConcurrentStreams: streamsMax },
     });

@@ -52,6 +52,8 @@ export interface CallConnection {
   markAuthorized(identities: readonly string[]): boolean;
   /** Called when one of the connection's calls ends. */
   onCallEnded(): void;
+  /** Called when the client has reset a stream, or is about to. */
+  onStreamReset(): void;
   readonly options: CallOptions;
   /**
    * Adjusts the bytes buffered for incomplete requests by `bytes`, which may be negative. Returns
@@ -96,7 +98,12 @@ const TOO_MANY_PARTIAL_REQUESTS = {
   code: status.RESOURCE_EXHAUSTED,
   details: 'too many incomplete requests from this client: finish sending some first',
 };
-const COMPRESSED = { code: status.UNIMPLEMENTED, details: 'compression is not supported' };
+/** gRPC requires the header, by which a client tells this rejection from an unknown method. */
+const COMPRESSED: WireStatus = {
+  code: status.UNIMPLEMENTED,
+  details: 'compression is not supported: send the request uncompressed',
+  metadata: { toHttp2Headers: () => ({ 'grpc-accept-encoding': 'identity' }) },
+};
 const REQUEST_TIMED_OUT = {
   code: status.DEADLINE_EXCEEDED,
   details: 'timed out waiting for the complete request',
@@ -327,7 +334,11 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     if (timeout === Number.POSITIVE_INFINITY) return undefined;
     const { time } = this.connection.options;
     this.#deadline = time.wallMs() + timeout;
-    this.#cancelDeadline = time.after(timeout, () => this.#finish(DEADLINE_EXCEEDED));
+    this.#cancelDeadline = time.after(timeout, () => {
+      // The client's own timer resets the stream, and Node.js reports no reset of a closed one.
+      this.connection.onStreamReset();
+      this.#finish(DEADLINE_EXCEEDED);
+    });
     return undefined;
   }
 

@@ -17,6 +17,11 @@ import type { Clock, Time } from '../../common/lib/environment.js';
 import { HTTP_STALL_TIMEOUT_MS } from '../../common/model/limits.js';
 import { RequestScheduler } from '../request-scheduler.js';
 import type { MonitoredConnection, SlowClientMonitor } from '../slow-clients.js';
+import {
+  DEFAULT_RESET_LIMIT,
+  RESET_SESSION_OPTIONS,
+  StreamResetLimiter,
+} from '../stream-resets.js';
 import { HTTP_REQUEST_MS_MAX, HTTP_STREAMS_MAX, HTTP_STREAMS_MEGABYTES_MAX } from './limits.js';
 
 type RequestHandler = (request: IncomingMessage, response: ServerResponse) => Promise<unknown>;
@@ -36,6 +41,7 @@ export class Http2Adapter {
     this.#scheduler = new RequestScheduler(time);
     this.#server = createServer(
       {
+        ...RESET_SESSION_OPTIONS,
         maxSessionMemory: HTTP_STREAMS_MEGABYTES_MAX,
         settings: { maxConcurrentStreams: HTTP_STREAMS_MAX },
       },
@@ -126,15 +132,12 @@ class Http2Connection implements MonitoredConnection {
   readonly socket: Socket;
   readonly #session: ServerHttp2Session;
   readonly #streams = new Set<ServerHttp2Stream>();
-  readonly #clock: Clock;
+  readonly #resets: StreamResetLimiter;
   readonly #idleTimer: NodeJS.Timeout;
-  /** The start of the current one-second window for counting stream resets. */
-  #windowStartMs = 0;
-  #resetsInWindow = 0;
 
   constructor(session: ServerHttp2Session, socket: Socket, clock: Clock) {
     this.#session = session;
-    this.#clock = clock;
+    this.#resets = new StreamResetLimiter(session, clock, DEFAULT_RESET_LIMIT);
     this.socket = socket;
     this.#idleTimer = setTimeout(() => this.#closeIfIdle(), HTTP_STALL_TIMEOUT_MS);
     socket.once('close', () => clearTimeout(this.#idleTimer));
@@ -157,25 +160,12 @@ class Http2Connection implements MonitoredConnection {
 
   delete(stream: ServerHttp2Stream): void {
     this.#streams.delete(stream);
-    if (stream.aborted) this.#onStreamReset();
+    this.#resets.onStreamClosed(stream);
     if (this.#streams.size === 0 && !this.socket.destroyed) this.#idleTimer.refresh();
   }
 
   destroy(): void {
     this.socket.destroy();
-  }
-
-  /**
-   * Protects against the HTTP/2 Rapid Reset attack. A reset costs the member more than the client,
-   * and no legitimate client resets more streams per second than it may have open.
-   */
-  #onStreamReset(): void {
-    const nowMs = this.#clock.nowMs();
-    if (nowMs - this.#windowStartMs > 1_000) {
-      this.#windowStartMs = nowMs;
-      this.#resetsInWindow = 0;
-    }
-    if (++this.#resetsInWindow > HTTP_STREAMS_MAX) this.#session.destroy();
   }
 
   /**

@@ -56,6 +56,28 @@ it('a connection that misses keepalive pings is dropped without starting the ses
   proxy.heal();
 });
 
+it('a connection keeps its open call after a GOAWAY, until it misses keepalive pings', async () => {
+  const session = connectHttp2(`http://${proxy.address}`).on('error', () => {});
+  onTestFinished(() => {
+    session.destroy();
+    proxy.heal();
+  });
+  const { path, requestSerialize } = services.Sessions.Stream;
+  const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc' };
+  const call = session.request(headers).on('error', () => {});
+  call.write(frameMessage(requestSerialize({ operations: [{ id: 1, watch: { path: '/a' } }] })));
+  call.resume();
+  await eventually(() => harness.member.service.status().watches === 1);
+  session.close();
+  // The member asks for a second acknowledgement only after it has received the first.
+  let settingsCount = 0;
+  session.on('remoteSettings', () => settingsCount++);
+  await eventually(() => settingsCount >= 3 || call.closed);
+  expect(call.closed).toBe(false);
+  proxy.blackhole();
+  await eventually(() => harness.member.service.status().watches === 0);
+});
+
 it('a member whose own event loop stalls does not drop idle connections for a missed ping', async () => {
   const idleClientSource = `
     const { parentPort, workerData } = require('node:worker_threads');

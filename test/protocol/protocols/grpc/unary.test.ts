@@ -128,6 +128,7 @@ describe('the Tree service', () => {
       call.on('response', resolve);
     });
     expect(headers['grpc-status']).toBe(String(status.UNIMPLEMENTED));
+    expect(headers['grpc-accept-encoding']).toBe('identity');
     session.destroy();
   });
 });

@@ -18,6 +18,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { ProtocolServerFactory } from '../../../../src/protocols/api/protocol-adapter.js';
 import { HTTP_STREAMS_MAX } from '../../../../src/protocols/http/limits.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
+import { DEFAULT_RESET_LIMIT } from '../../../../src/protocols/stream-resets.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import {
@@ -203,8 +204,8 @@ async function sendAndResetRequests(count: number): Promise<Socket> {
 }
 
 test('a rapid reset of more streams than the limit closes that HTTP/2 connection, and no other', async () => {
-  const withinLimit = await sendAndResetRequests(HTTP_STREAMS_MAX);
-  const overLimit = await sendAndResetRequests(2 * HTTP_STREAMS_MAX);
+  const withinLimit = await sendAndResetRequests(2 * HTTP_STREAMS_MAX);
+  const overLimit = await sendAndResetRequests(DEFAULT_RESET_LIMIT.burst + HTTP_STREAMS_MAX);
   await new Promise((resolve) => overLimit.once('close', resolve));
   expect(withinLimit.closed).toBe(false);
 });
