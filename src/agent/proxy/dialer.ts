@@ -13,6 +13,7 @@ import {
 } from '../../common/lib/net/address.js';
 import { startConnectTimer } from '../../common/lib/time/connect-timer.js';
 import { appendResourceLimitHint } from '../../common/model/error-classification.js';
+import { getSystemContext } from '../../common/security/tls/client-trust.js';
 import { TCP_KEEP_ALIVE_MS } from './limits.js';
 import { ProxyError } from './proxy-error.js';
 import type { Endpoint } from './request-target.js';
@@ -85,7 +86,8 @@ export class Dialer {
       });
     const options = { host, port, lookup: lookupWithoutLoop };
     if (!isSecure) return connect(options);
-    return connectTls(isIP(host) === 0 ? { ...options, servername: host } : options);
+    const tlsOptions = { ...options, secureContext: getSystemContext() };
+    return connectTls(isIP(host) === 0 ? { ...tlsOptions, servername: host } : tlsOptions);
   }
 
   #findLoop(ips: readonly string[], { port, isExternal }: Endpoint): ProxyError | undefined {

@@ -14,6 +14,7 @@ import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import { isHealthy } from '../../common/model/instance.js';
 import { fetchDirectly } from '../../common/security/direct-fetch.js';
+import { getSystemContext } from '../../common/security/tls/client-trust.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { describeCause, Failure, UsageError } from '../errors.js';
 import { warnIfUnknownService } from '../hints/not-found.js';
@@ -112,6 +113,7 @@ async function sendRequest(
     headers: { ...header },
     body: data ?? null,
     signal: context.signal,
+    secureContext: instance.url.startsWith('https:') ? getSystemContext() : undefined,
   });
   if (include) note(`${instance.id} ${instance.url} ${response.status} ${response.statusText}`);
   if (response.body !== null) {

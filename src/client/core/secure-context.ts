@@ -1,15 +1,16 @@
 /** Builds the client's TLS context from its trusted CAs and its own certificate. */
 import { readFileSync } from 'node:fs';
-import { createSecureContext, type SecureContext } from 'node:tls';
+import type { SecureContext } from 'node:tls';
+import { createClientContext } from '../../common/security/tls/client-trust.js';
 import { parseCertificates, parseKeyPair } from '../../common/security/tls/credentials.js';
 import type { ClientLogger, TlsOptions } from '../types.js';
 
 /**
  * Creates a TLS context from the current options and files. Throws if a file, key or certificate is
- * invalid.
+ * invalid. Without `tls.ca`, it trusts `defaultCas`, or else the CAs of Node.js.
  */
-export function loadSecureContext(tls: TlsOptions): SecureContext {
-  return buildSecureContext(readPemTexts(tls), tls);
+export function loadSecureContext(tls: TlsOptions, defaultCas?: string[]): SecureContext {
+  return buildSecureContext(readPemTexts(tls), tls, defaultCas);
 }
 
 type PemTexts = Readonly<Record<'ca' | 'certificate' | 'key', string | undefined>>;
@@ -57,18 +58,22 @@ const isPath = (source: unknown): source is string =>
  * Validates the PEM data and creates the TLS context. Node.js silently accepts most invalid input
  * and then trusts no CA.
  */
-function buildSecureContext({ ca, certificate, key }: PemTexts, tls: TlsOptions): SecureContext {
+function buildSecureContext(
+  { ca, certificate, key }: PemTexts,
+  tls: TlsOptions,
+  defaultCas?: string[],
+): SecureContext {
   const describeSource = (name: keyof PemTexts): string => {
     const value = tls[name];
     return isPath(value) ? value : `tls.${name}`;
   };
   const trustedCas =
-    ca === undefined ? undefined : parseCertificates(ca, describeSource('ca')).join('\n');
+    ca === undefined ? defaultCas : parseCertificates(ca, describeSource('ca')).join('\n');
   if (certificate === undefined || key === undefined)
-    return createSecureContext({ ca: trustedCas });
+    return createClientContext({ ca: trustedCas });
   const files = { cert: describeSource('certificate'), key: describeSource('key') };
   const keyPair = parseKeyPair({ cert: certificate, key }, files);
-  return createSecureContext({
+  return createClientContext({
     ca: trustedCas,
     cert: keyPair.chain.join('\n'),
     key: keyPair.key.reveal(),

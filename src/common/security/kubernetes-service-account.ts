@@ -1,8 +1,8 @@
 /** The credentials with which a process in a Kubernetes pod calls the API server. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createSecureContext } from 'node:tls';
 import type { DirectRequest } from './direct-fetch.js';
+import { createClientContext } from './tls/client-trust.js';
 
 /**
  * The directory in which each pod finds its service account token and the API server's CA
@@ -27,7 +27,7 @@ export async function loadServiceAccountCredentials(
   try {
     const [token, ca] = [await readCredentialFile('token'), await readCredentialFile('ca.crt')];
     const headers = { authorization: `Bearer ${token}` };
-    return { headers, secureContext: createSecureContext({ ca }) };
+    return { headers, secureContext: createClientContext({ ca }) };
   } catch (error) {
     throw new Error(`${hint}: ${(error as Error).message}`);
   }

@@ -178,7 +178,7 @@ test(
       [{ CONSUL_HTTP_ADDR: '', CONSUL_HTTP_SSL: '1' }, success],
       [{ CONSUL_CACERT: '', CONSUL_CAPATH: join(dir, 'cas') }, success],
       [{ CONSUL_CACERT: '', CONSUL_HTTP_SSL_VERIFY: 'false' }, success],
-      [{ CONSUL_CACERT: '' }, 'unable to verify'],
+      [{ CONSUL_CACERT: '' }, 'unable to get local issuer'],
       [{ CONSUL_TLS_SERVER_NAME: '' }, 'does not match'],
       [{ CONSUL_CLIENT_CERT: '', CONSUL_CLIENT_KEY: '' }, 'no response'],
       [{ CONSUL_HTTP_ADDR: '' }, 'CONSUL_HTTP_SSL=true'],

@@ -12,6 +12,8 @@ export interface Authority {
    * `includeLoopbackIp` is false.
    */
   issue(name: string, options?: { readonly includeLoopbackIp: boolean }): IssuedCertificate;
+  /** Creates an intermediate CA that this one signs. */
+  createIntermediate(name: string): Authority;
 }
 
 /** A certificate and its private key, both in PEM format. */
@@ -24,7 +26,10 @@ export interface IssuedCertificate {
  * Creates a test CA. The certificates that it issues are valid for one day, for the given host name
  * and for 127.0.0.1.
  */
-export function createAuthority(name: string): Authority {
+export function createAuthority(
+  name: string,
+  parent?: Pick<CertificateFields, 'issuer' | 'signer'>,
+): Authority {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const basicConstraints = der(
     0x30,
@@ -32,9 +37,10 @@ export function createAuthority(name: string): Authority {
     der(0x01, Buffer.from([0xff])),
     octets(SEQ_TRUE),
   );
-  const selfSignedFields = { issuer: name, subject: name, publicKey, signer: privateKey };
+  const ownFields = { issuer: name, subject: name, publicKey, signer: privateKey, ...parent };
   return {
-    certificate: createCertificate({ ...selfSignedFields, serial: 1, extension: basicConstraints }),
+    certificate: createCertificate({ ...ownFields, serial: 1, extension: basicConstraints }),
+    createIntermediate: (subject) => createAuthority(subject, { issuer: name, signer: privateKey }),
     issue(subject, { includeLoopbackIp } = { includeLoopbackIp: true }) {
       const pair = generateKeyPairSync('ec', { namedCurve: 'P-256' });
       const loopback = der(0x87, Buffer.from([127, 0, 0, 1]));

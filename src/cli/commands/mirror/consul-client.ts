@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { loadSecureContext } from '../../../client/core/secure-context.js';
 import { CONSUL_RESPONSE_CHARACTERS_MAX } from '../../../common/model/client-limits.js';
 import { fetchDirectly } from '../../../common/security/direct-fetch.js';
+import { listSystemCas } from '../../../common/security/tls/client-trust.js';
 import type { ConsulPort, ConsulServiceData } from '../../../protocols/consul-common/metadata.js';
 import { readBodyUpTo } from './source-interface.js';
 import { readSourceToken } from './source-token.js';
@@ -140,7 +141,10 @@ function createTlsAgent(env: NodeJS.ProcessEnv): Agent {
   const ca = env.CONSUL_CACERT || (caDir ? concatenateFiles(caDir) : undefined);
   return new TlsAgent({
     keepAlive: true,
-    secureContext: loadSecureContext({ ca, ...(certificate && { certificate, key }) }),
+    secureContext: loadSecureContext(
+      { ca, ...(certificate && { certificate, key }) },
+      ca === undefined ? listSystemCas(env) : undefined,
+    ),
     rejectUnauthorized: parseBoolean(env, 'CONSUL_HTTP_SSL_VERIFY') ?? true,
     ...(env.CONSUL_TLS_SERVER_NAME && { servername: env.CONSUL_TLS_SERVER_NAME }),
   });

@@ -21,7 +21,7 @@ export interface CredentialFiles {
   /** The leaf certificate, followed by any intermediate certificates. */
   readonly cert: string;
   readonly key: string;
-  /** The trusted CAs. Any certificate signed by one of them is trusted. */
+  /** The trusted root CAs, and any intermediate CAs. */
   readonly ca: string;
 }
 
@@ -112,7 +112,7 @@ export function checkCredentials(
   if (member !== undefined) checkMember(leaf, files.cert, member);
   const authorities = parseCertificates(texts.ca, files.ca);
   checkAuthorities(authorities, files.ca, now);
-  const expiresAt = checkTrusted(chain, authorities, files);
+  const expiresAt = checkTrusted(chain, authorities, options);
   const pem = {
     cert: chain.map(String).join('\n'),
     key,
@@ -199,32 +199,58 @@ function checkAuthorities(
 }
 
 /**
- * Checks that the member's own certificate chains to one of its trusted CAs. All members share one
+ * Checks that the member's own certificate chains to a root in its CA file. All members share one
  * CA bundle, so a failure means that the bundle is wrong. Deploying it to all members would prevent
  * them from reconnecting to each other. Returns the earliest expiry in that chain.
+ *
+ * The chain is built as OpenSSL builds it: an issuer in the CA file has precedence, and all further
+ * issuers must then be in that file too.
  */
 function checkTrusted(
   [leaf, ...intermediates]: readonly X509Certificate[],
   authorities: readonly X509Certificate[],
-  { cert, ca }: CredentialFiles,
+  { files: { cert, ca }, now }: CredentialCheckOptions,
 ): number {
-  const getExpiry = ({ validTo }: X509Certificate) => Date.parse(validTo);
-  let currentCertificate = leaf!;
-  let expiresAt = Number.POSITIVE_INFINITY;
-  // Each iteration follows one intermediate certificate up the chain.
-  for (let step = 0; step <= intermediates.length; step++) {
-    const isSigner = (candidate: X509Certificate) =>
-      currentCertificate.checkIssued(candidate) && currentCertificate.verify(candidate.publicKey);
-    expiresAt = Math.min(expiresAt, getExpiry(currentCertificate));
-    // A renewed CA can have the same key, so several may match.
-    const signers = authorities.filter(isSigner);
-    if (signers.length > 0) return Math.min(expiresAt, Math.max(...signers.map(getExpiry)));
-    currentCertificate = intermediates.find(isSigner) ?? currentCertificate;
+  const chain = [leaf!];
+  for (;;) {
+    const last = chain.at(-1)!;
+    const isTrusted = authorities.includes(last);
+    if (isTrusted && last.checkIssued(last)) return Math.min(...chain.map(getExpiry));
+    const findIn = (candidates: readonly X509Certificate[]) =>
+      findIssuer(
+        last,
+        candidates.filter((candidate) => !chain.includes(candidate)),
+        now,
+      );
+    const issuer = findIn(authorities) ?? (isTrusted ? undefined : findIn(intermediates));
+    if (issuer === undefined)
+      throw invalidArgument(
+        isTrusted
+          ? `${ca} has the intermediate CA ${formatSubject(last)}, but not its issuer: peers with the same CA file would reject this member. ` +
+              'Append the CAs above it, up to the root'
+          : `${cert} is not signed by any CA in ${ca}: peers with the same CA file would reject this member. ` +
+              'During CA rotation, the file must contain both the old and the new CA',
+      );
+    throwIfInvalid(
+      `${authorities.includes(issuer) ? ca : cert}: ${formatSubject(issuer)}`,
+      validateValidityPeriod(issuer, now),
+    );
+    chain.push(issuer);
   }
-  throw invalidArgument(
-    `${cert} is not signed by any CA in ${ca}: peers with the same CA file would reject this member. ` +
-      'During CA rotation, the file must contain both the old and the new CA',
-  );
+}
+
+const getExpiry = ({ validTo }: X509Certificate): number => Date.parse(validTo);
+
+/** A renewed CA can have the same key. Of several issuers, the valid one that expires last wins. */
+function findIssuer(
+  certificate: X509Certificate,
+  candidates: readonly X509Certificate[],
+  now: number,
+): X509Certificate | undefined {
+  const issuers = candidates
+    .filter((it) => it.ca && certificate.checkIssued(it) && certificate.verify(it.publicKey))
+    .sort((a, b) => getExpiry(b) - getExpiry(a));
+  return issuers.find((it) => validateValidityPeriod(it, now) === undefined) ?? issuers[0];
 }
 
 function throwIfInvalid(path: string, validationError: string | undefined): void {
@@ -245,7 +271,7 @@ function checkOpenSslAccepts(pem: CredentialFiles, files: CredentialFiles): void
   }
 }
 
-const CERTIFICATE_PATTERN =
+export const CERTIFICATE_PATTERN =
   /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]+-----END (?:X509 |TRUSTED )?CERTIFICATE-----/g;
 /**
  * Extended key usages, by the OIDs that Node.js reports. Members need both, because they connect to

@@ -76,7 +76,7 @@ test('the token is not sent to an address from a rule, a discovery document or a
 });
 
 test.each([
-  ['another CA', createAuthority('other').certificate, 'UNABLE_TO_VERIFY_LEAF_SIGNATURE'],
+  ['another CA', createAuthority('other').certificate, 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY'],
   ['no CA', '', 'ca.crt is empty'],
 ])('the token is not sent if ca.crt contains %s', async (_, ca, reason) => {
   const pod = await startPod();
