@@ -108,6 +108,7 @@ const URL_CHECK = keys({
   url: TEXT,
   method: v.optional(v.pipe(TEXT, v.toUpperCase())),
   headers: v.optional(mapOf(TEXT)),
+  'follow-redirects': v.optional(BOOLEAN_SCHEMA),
   'tls-skip-verify': v.optional(BOOLEAN_SCHEMA),
 });
 const COMMAND_CHECK = keys({
@@ -222,9 +223,10 @@ function toSchedule(
 }
 
 function parseTarget(
-  { url, method, headers, 'tls-skip-verify': tlsSkipVerify }: v.InferOutput<typeof URL_CHECK>,
+  check: v.InferOutput<typeof URL_CHECK>,
   endpoint: InstanceEndpoint,
 ): Probe['target'] {
+  const { url, method, headers, 'tls-skip-verify': tlsSkipVerify } = check;
   const hasHost = Object.keys(headers ?? {}).some((name) => name.toLowerCase() === 'host');
   const allHeaders =
     isRelativeProbeUrl(url) && !hasHost ? { ...headers, host: PROXY_HOST } : headers;
@@ -233,6 +235,8 @@ function parseTarget(
     probe: url,
     method,
     headers: allHeaders,
+    // This is the default of the same check in Consul's format.
+    followRedirects: check['follow-redirects'] ?? true,
     tlsSkipVerify: tlsSkipVerify ?? !needsVerification({ probe: url, headers }, endpoint),
   });
   const target = parseProbeUrl(url, endpoint, settings);

@@ -5,6 +5,11 @@
  * finish without a write error.
  */
 export const PROBE_BODY_BYTES_MAX = 64 * 1024;
+/**
+ * Maximum bytes of the status line and the headers of a response, as in Chromium. Consul's 10 MiB
+ * would let the concurrent probes of a member exhaust its memory.
+ */
+export const PROBE_HEAD_BYTES_MAX = 256 * 1024;
 /** Maximum size of a probe's output. Every event of the instance carries it. */
 export const PROBE_OUTPUT_BYTES_MAX = 1024;
 /** Maximum number of redirects that one probe follows, as in Consul. */

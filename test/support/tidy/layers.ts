@@ -67,7 +67,10 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
     packages: GRPC,
   },
   'common/health': { imports: 'common/model common/lib/time' },
-  'common/health/probes': { imports: 'common/model common/rpc common/health/*', packages: GRPC },
+  'common/health/probes': {
+    imports: 'common/model common/rpc common/security common/health/*',
+    packages: GRPC,
+  },
   'common/health/local': {
     imports: 'common/model common/codec common/lib common/health',
     packages: 'node:',

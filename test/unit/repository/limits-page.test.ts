@@ -9,6 +9,7 @@ import * as registry from '../../../src/agent/registry/limits.js';
 import * as cli from '../../../src/cli/limits.js';
 import * as client from '../../../src/client/limits.js';
 import * as codec from '../../../src/common/codec/limits.js';
+import { PROBE_HEAD_BYTES_MAX } from '../../../src/common/health/limits.js';
 import * as clients from '../../../src/common/model/client-limits.js';
 import * as model from '../../../src/common/model/limits.js';
 import { LINK_SERVICES_MAX, REGION_LINKS_MAX } from '../../../src/common/model/regions.js';
@@ -51,6 +52,7 @@ const LIMITS: Record<string, number | number[]> = {
   'Health checks': model.CHECKS_PER_INSTANCE_MAX,
   'The ID of a check': model.CHECK_ID_BYTES_MAX,
   'The output of a check': model.CHECK_OUTPUT_BYTES_MAX,
+  'The headers of the response': PROBE_HEAD_BYTES_MAX,
   'The settings': [model.SETTINGS_FIELDS_MAX, codec.SETTINGS_BYTES_MAX],
   Steps: codec.ROLLOUT_STEPS_MAX,
   'The drain wait': model.DRAIN_WAIT_MS_MAX,

@@ -1,12 +1,13 @@
 /** The gRPC probe, which calls grpc.health.v1.Health/Check. Only SERVING is passing. */
 import { isIP } from 'node:net';
-import { checkServerIdentity } from 'node:tls';
+import { checkServerIdentity, createSecureContext } from 'node:tls';
 import { type Client, credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { formatHostPort } from '../../lib/net/address.js';
 import { findResourceLimitHint } from '../../model/error-classification.js';
 import type { CheckResult, ProbeTarget } from '../../model/health-check.js';
 import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { healthService } from '../../rpc/health-service.js';
+import { getSystemContext } from '../../security/tls/client-trust.js';
 import { abandonOnAbort } from '../check-loop.js';
 import { PROBE_BODY_BYTES_MAX } from '../limits.js';
 import { createResult, type ProbeContext } from './probe-policy.js';
@@ -50,7 +51,8 @@ function connect({ host, port, tls, tlsSkipVerify }: GrpcTarget, address: string
     'grpc.max_receive_message_length': PROBE_BODY_BYTES_MAX,
   };
   if (!tls) return openClient(endpoint, credentials.createInsecure(), options);
-  const tlsCredentials = credentials.createSsl(null, null, null, {
+  const context = tlsSkipVerify ? createSecureContext() : getSystemContext();
+  const tlsCredentials = credentials.createFromSecureContext(context, {
     rejectUnauthorized: !tlsSkipVerify,
     checkServerIdentity: (_, certificate) =>
       tlsSkipVerify ? undefined : checkServerIdentity(host, certificate),

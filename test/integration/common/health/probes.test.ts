@@ -5,6 +5,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
+import { createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { status as grpcStatus, Server, ServerCredentials } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
@@ -36,6 +37,7 @@ import {
   startHttpServer,
   startUnresponsiveServer,
 } from '../../../support/cli/check/servers.js';
+import { BROKEN_RESPONSES, SLOPPY_RESPONSES } from '../../../support/health/sloppy-responses.js';
 import { createAuthority } from '../../../support/security/certificates.js';
 
 const HOST = '127.0.0.1';
@@ -183,10 +185,33 @@ describe('HTTP probe', () => {
 
   it('an HTTPS probe verifies the certificate unless tlsSkipVerify is set', async () => {
     const { certificate: cert, key } = createAuthority('ca').issue('web');
-    const port = await listen(createTlsServer({ cert, key }, (_, response) => response.end()));
+    let requests = 0;
+    const server = createTlsServer({ cert, key }, (_, response) => response.end(`${++requests}`));
+    const port = await listen(server);
     const url = `https://${HOST}:${port}/`;
     expect(await runProbe(target(port, { url }))).toContain('certificate');
     expect(await runProbe(target(port, { url, tlsSkipVerify: true }))).toBeUndefined();
+    expect(requests).toBe(1);
+  });
+});
+
+describe('HTTP responses that violate the protocol', () => {
+  async function probeResponse(response: string) {
+    const server = createServer((socket) =>
+      socket.on('error', () => {}).once('data', () => socket.end(response)),
+    );
+    return runProbe(httpTarget(await listen(server)));
+  }
+
+  it.each(Object.keys(SLOPPY_RESPONSES))(
+    'a response with %s passes, as in Consul',
+    async (name) => {
+      expect(await probeResponse(SLOPPY_RESPONSES[name]!)).toBeUndefined();
+    },
+  );
+
+  it.each(Object.keys(BROKEN_RESPONSES))('a response with %s fails, as in Consul', async (name) => {
+    expect(await probeResponse(BROKEN_RESPONSES[name]!)).toBeTypeOf('string');
   });
 });
 
@@ -210,6 +235,20 @@ describe('HTTP redirects', () => {
     expect(other.requests).toMatchObject([{ method: 'POST', body: '' }]);
     expect(other.requests[0]!.headers).not.toHaveProperty('authorization');
     expect(other.requests[0]!.headers).not.toHaveProperty('x-key');
+  });
+
+  it.each([
+    ['the Host header', false],
+    ["the Host header and the server's port", true],
+  ])('a redirect to %s stays at the checked server', async (_, hasOwnPort) => {
+    const host = `localhost:${await findClosedPort()}`;
+    const port = await startHttpServer(({ url, headers }, response) => {
+      const location = `http://${hasOwnPort ? `localhost:${port}` : host}/next?a`;
+      if (url === '/') response.writeHead(301, { location }).end();
+      else response.writeHead(500).end(`${headers.host}${url}`);
+    });
+    const target = httpTarget(port, { followRedirects: true, headers: { Host: [host] } });
+    expect(await runProbe(target)).toBe(`500: ${host}/next?a`);
   });
 
   it('a redirect loop fails after the maximum number of redirects', async () => {
