@@ -31,6 +31,13 @@ export const DESCRIPTORS_RESERVED = 512;
 export const QUEUED_UPDATES_MAX = 1024;
 export const QUEUED_INSTANCES_MAX = 4_000_000;
 /**
+ * Maximum size of a template of `render`. That is a section for each of 1,000 services, and Mustache
+ * needs about 250 times as much memory to parse it.
+ */
+export const TEMPLATE_BYTES_MAX = 512 * 1024;
+/** Maximum nesting of a template's sections, which are rendered recursively. */
+export const TEMPLATE_DEPTH_MAX = 32;
+/**
  * Maximum number of DNS lookups that `render` has in progress. A lookup cannot be cancelled, so they
  * would accumulate while DNS hangs. It is more host names than a proxy's file has.
  */

@@ -87,6 +87,7 @@ import {
 } from '../explain-primary.js';
 import { explainCopy, explainRegions } from '../explain-regions.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
+import { explainUrlParts } from '../explain-url-parts.js';
 import { explainXdsExclusion, explainXdsExclusions } from '../explain-xds-exclusions.js';
 import { warnAboutDubboProviders } from '../hints/dubbo-providers.js';
 import { instanceNotFoundError, serviceNotFoundError } from '../hints/not-found.js';
@@ -170,6 +171,7 @@ async function explainService(client: Client, service: string, output: Output): 
     ...(await explainUnchecked(client, service, instances)),
     ...explainServicePrimary(instances),
     ...(await explainMissingPrimary(client, service, instances)),
+    ...explainUrlParts(instances),
     ...explainXdsExclusions(service, instances, getVersionPolicy(settings.release)),
   ];
   for (const line of lines) printText(line);
@@ -283,6 +285,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...(current === undefined ? [] : explainPrimary(current.instance, current.serviceInstances)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
     ...(current === undefined ? [] : describeAddressError(current.instance)),
+    ...explainUrlParts(current === undefined ? [] : [current.instance]),
     ...explainXdsExclusion(current?.serviceInstances ?? [], current?.versions, details.id),
     ...describeEndpointSharers(current?.endpointSharers),
     ...(current === undefined ? [] : describeRestored(current)),

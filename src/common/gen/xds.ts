@@ -159,15 +159,105 @@ export interface Cluster {
   /** For Envoy: HttpProtocolOptions, under the full name of that type. */
   readonly typedExtensionProtocolOptions: Readonly<Record<string, Any>>;
   readonly lrsServer: ConfigSource | undefined;
+  readonly transportSocketMatches: readonly TransportSocketMatch[];
 }
 
 export interface HttpProtocolOptions {
+  readonly commonHttpProtocolOptions: CommonHttpProtocolOptions | undefined;
   readonly useDownstreamProtocolConfig: UseDownstreamHttpConfig | undefined;
+  /** They run after the endpoint was picked, for each attempt. */
+  readonly httpFilters: readonly HttpFilter[];
+}
+
+/** envoy.config.core.v3.HttpProtocolOptions. */
+export interface CommonHttpProtocolOptions {
+  readonly maxHeadersCount: UInt32Value | undefined;
+  readonly maxResponseHeadersKb: UInt32Value | undefined;
 }
 
 export interface UseDownstreamHttpConfig {
-  readonly httpProtocolOptions: Empty | undefined;
+  readonly httpProtocolOptions: Http1ProtocolOptions | undefined;
   readonly http2ProtocolOptions: Empty | undefined;
+}
+
+export interface Http1ProtocolOptions {
+  readonly enableTrailers: boolean;
+}
+
+/** envoy.extensions.filters.http.header_mutation.v3.HeaderMutation. */
+export interface HeaderMutationFilter {
+  readonly mutations: Mutations | undefined;
+}
+
+export interface Mutations {
+  readonly requestMutations: readonly HeaderMutation[];
+}
+
+/** It has one of its fields. */
+export interface HeaderMutation {
+  readonly remove: string;
+  readonly append: HeaderValueOption | undefined;
+}
+
+export interface HeaderValueOption {
+  readonly header: HeaderValue | undefined;
+}
+
+export interface HeaderValue {
+  readonly key: string;
+  readonly value: string;
+}
+
+export interface Lua {
+  readonly defaultSourceCode: DataSource | undefined;
+}
+
+/** It has one of its fields. */
+export interface DataSource {
+  readonly filename: string;
+  readonly inlineString: string;
+}
+
+export interface TransportSocketMatch {
+  readonly name: string;
+  /** Compared with an endpoint's metadata under "envoy.transport_socket_match". */
+  readonly match: Struct | undefined;
+  readonly transportSocket: TransportSocket | undefined;
+}
+
+export interface TransportSocket {
+  readonly name: string;
+  readonly typedConfig: Any | undefined;
+}
+
+export interface UpstreamTlsContext {
+  readonly commonTlsContext: CommonTlsContext | undefined;
+}
+
+export interface CommonTlsContext {
+  readonly tlsParams: TlsParameters | undefined;
+  readonly validationContext: CertificateValidationContext | undefined;
+}
+
+export interface TlsParameters {
+  /** 4 is TLSv1_3. */
+  readonly tlsMaximumProtocolVersion: number;
+}
+
+export interface CertificateValidationContext {
+  readonly trustedCa: DataSource | undefined;
+  readonly verifyCertificateHash: readonly string[];
+  readonly matchTypedSubjectAltNames: readonly SubjectAltNameMatcher[];
+}
+
+export interface SubjectAltNameMatcher {
+  /** 4 is IP_ADDRESS. */
+  readonly sanType: number;
+  readonly matcher: StringMatcher | undefined;
+}
+
+export interface StringMatcher {
+  readonly exact: string;
 }
 
 export interface EdsClusterConfig {
@@ -186,6 +276,8 @@ export interface CircuitBreakers {
 }
 
 export interface Thresholds {
+  readonly maxConnections: UInt32Value | undefined;
+  readonly maxPendingRequests: UInt32Value | undefined;
   readonly maxRequests: UInt32Value | undefined;
 }
 
@@ -217,7 +309,12 @@ export interface LbEndpoint {
   readonly endpoint: Endpoint | undefined;
   /** 1 is HEALTHY. */
   readonly healthStatus: number;
+  readonly metadata: Metadata | undefined;
   readonly loadBalancingWeight: UInt32Value | undefined;
+}
+
+export interface Metadata {
+  readonly filterMetadata: Readonly<Record<string, Struct>>;
 }
 
 export interface Endpoint {

@@ -2,7 +2,9 @@
  * Converts instances to the nodes and services of Consul's catalog API. A node is a host. Every
  * field that Consul clients read is included, even where Consul may omit it.
  */
+
 import { createHash } from 'node:crypto';
+import { getUrlParts } from '../../common/catalog/url-parts.js';
 import { parseIp } from '../../common/lib/net/address.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import type { Instance } from '../../common/model/instance.js';
@@ -39,7 +41,8 @@ export function toConsulTags(instance: Instance): readonly string[] {
 function toConsulMeta(instance: Instance): Readonly<Record<string, string>> {
   const data = getConsulServiceData(instance);
   const tags = allTags(instance);
-  if (data === undefined) return instance.protocol === 'https' ? { ...tags, secure: 'true' } : tags;
+  if (data === undefined)
+    return getUrlParts(instance).isSecure ? { ...tags, secure: 'true' } : tags;
   const names = data.meta.filter((name) => Object.hasOwn(tags, name));
   return Object.fromEntries(names.map((name) => [name, tags[name]!]));
 }

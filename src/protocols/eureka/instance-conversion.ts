@@ -1,7 +1,7 @@
 /** Converts an instance of the catalog to Eureka's `InstanceInfo`. Pure. */
 
 import { parseIp } from '../../common/lib/net/address.js';
-import { FIELD_DEFAULTS, type Instance } from '../../common/model/instance.js';
+import { FIELD_DEFAULTS, type Instance, TLS_PROTOCOLS } from '../../common/model/instance.js';
 import {
   DEFAULT_LEASE_SECONDS,
   type EurekaMetadata,
@@ -102,7 +102,7 @@ export function toInstanceInfo(
 
 /** Returns the ports as they were registered. An instance from another protocol has one port. */
 function toPorts({ port: number, protocol }: Instance, stored: EurekaMetadata) {
-  const isSecure = protocol === 'https';
+  const isSecure = TLS_PROTOCOLS.has(protocol);
   const port = { number, isEnabled: !isSecure };
   return {
     port: stored.port ?? (isSecure && stored.securePort !== undefined ? UNSET_PORT : port),

@@ -14,7 +14,7 @@ import type { AnyCall } from '../grpc-common/recovery-interceptor.js';
 
 /**
  * How a client describes itself in the first request of a stream. The fields are truncated, and
- * empty if absent. The node's metadata is left out, because it may contain a token.
+ * empty if absent. The rest of the node's metadata is left out, because it may contain a token.
  */
 export interface XdsNode {
   readonly id: string;
@@ -23,6 +23,8 @@ export interface XdsNode {
   /** The name and version of the client library, such as "gRPC Go 1.86.0". */
   readonly userAgent: string;
   readonly kind: XdsClientKind;
+  /** The path on Envoy's host of the CAs that it verifies TLS instances with, if it names one. */
+  readonly instanceCaFile?: string | undefined;
 }
 
 /** The authenticated client of one stream. */

@@ -5,7 +5,7 @@
 
 import type { Node } from '../../common/gen/xds.js';
 import { overloadedError, RollcallError } from '../../common/model/errors.js';
-import { classifyXdsClient } from '../../common/model/xds.js';
+import { classifyXdsClient, INSTANCE_CA_KEY } from '../../common/model/xds.js';
 import type { FaultHandler } from '../api/fault-isolation.js';
 import { AUTHORIZATION_HEADER } from '../grpc-common/auth-interceptor.js';
 import { getPeerAddress } from '../grpc-common/principal.js';
@@ -81,6 +81,7 @@ function getAuthorization(call: ServerCall, node: Node | undefined): string | un
 }
 
 function decodeNode(node: Node | undefined): XdsNode {
+  const caFile = node?.metadata?.fields[INSTANCE_CA_KEY]?.stringValue;
   const userAgent = `${node?.userAgentName ?? ''} ${node?.userAgentVersion ?? ''}`.trim();
   return {
     id: toDisplayText(node?.id ?? '', NODE_FIELD_LENGTH_MAX),
@@ -88,6 +89,7 @@ function decodeNode(node: Node | undefined): XdsNode {
     zone: toDisplayText(node?.locality?.zone ?? '', NODE_FIELD_LENGTH_MAX),
     userAgent: toDisplayText(userAgent, NODE_FIELD_LENGTH_MAX),
     kind: classifyXdsClient(userAgent),
+    instanceCaFile: caFile && toDisplayText(caFile, NODE_FIELD_LENGTH_MAX),
   };
 }
 

@@ -17,6 +17,13 @@ export const URL_BY_TYPE: Readonly<Record<ResourceType, string>> = {
   ClusterLoadAssignment: TYPE_URLS.assignment,
 };
 
+const ENCODERS = {
+  Listener: (name: string, { settings }: Pick<ServiceState, 'settings'>) =>
+    encodeListener(name, settings),
+  Cluster: encodeCluster,
+  ClusterLoadAssignment: encodeAssignment,
+};
+
 /** Identifies a resource that was sent, without retaining its bytes or its instances. */
 export interface ResourceVersion {
   readonly source: object;
@@ -46,23 +53,21 @@ export function getSource({ instances, settings }: ServiceState) {
 export function getResource(
   { type, name }: { readonly type: ResourceType; readonly name: string },
   state: ServiceState,
-  { zone: clientZone, kind }: Pick<XdsNode, 'zone' | 'kind'>,
+  { zone: clientZone, kind, instanceCaFile }: Pick<XdsNode, 'zone' | 'kind' | 'instanceCaFile'>,
 ): Resource {
   const source = getSource(state);
   const { zones, portNames } = source;
   // Clients choose their zones freely, so those without an instance share one encoding.
   const zone = type === 'ClusterLoadAssignment' && zones.has(clientZone) ? clientZone : '';
-  const key = `${type}/${kind}/${name}/${zone}`;
+  const caFile = type === 'Cluster' && kind === 'envoy' ? instanceCaFile : undefined;
+  const key = `${type}/${kind}/${name}/${caFile ?? zone}`;
   let resource = responseCache.get<Resource>(source, key);
   if (resource === undefined) {
-    const encodeSettings = type === 'Listener' ? encodeListener : encodeCluster;
     // Clients also choose port names freely, so an unknown one must not cost a pass over the list.
     const portName = parseResourceName(name)?.portName;
     const instances = portName === undefined || portNames.has(portName) ? state.instances : [];
-    const bytes =
-      type === 'ClusterLoadAssignment'
-        ? encodeAssignment(name, { instances, settings: state.settings }, { zone, kind })
-        : encodeSettings(name, state.settings, kind);
+    const node = { zone, kind, instanceCaFile: caFile };
+    const bytes = ENCODERS[type](name, { instances, settings: state.settings }, node);
     const digest = createHash('sha256').update(bytes).digest('base64');
     const version = { source, digest, size: bytes.length };
     resource = { name, bytes: copyUnpooled(bytes), version };

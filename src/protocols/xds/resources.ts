@@ -1,11 +1,12 @@
 /**
  * Encodes a service as xDS resources: one Listener, one Cluster and one ClusterLoadAssignment, each
- * named as the client requested. The first two depend only on the service's settings. Their form is
- * what Envoy and the gRPC clients for Go, Java, Python and Node.js accept. Has no side effects.
+ * named as the client requested. Their form is what Envoy and the gRPC clients for Go, Java, Python
+ * and Node.js accept. Has no side effects.
  */
 
 import { routeByIpAddress } from '../../common/catalog/ip-endpoints.js';
 import { WEIGHT_MAX } from '../../common/catalog/routing.js';
+import { inferAssumption, matchesAssumption } from '../../common/catalog/url-parts.js';
 import { getVersionPolicy } from '../../common/catalog/version-policy.js';
 import {
   ON,
@@ -18,13 +19,10 @@ import type { Instance } from '../../common/model/instance.js';
 import { validateName } from '../../common/model/path.js';
 import type { SettingsWithRelease } from '../../common/model/release.js';
 import type { ServiceSettings } from '../../common/model/settings.js';
-import {
-  HASH_KEY_HEADER,
-  HTTP_OPTIONS_KEY,
-  ROUTER_FILTER,
-  type XdsClientKind,
-} from '../../common/model/xds.js';
+import type { VersionPolicy } from '../../common/model/split.js';
+import { HASH_KEY_HEADER, INSTANCE_CA_DEFAULT, ROUTER_FILTER } from '../../common/model/xds.js';
 import type { XdsNode } from './backend.js';
+import { toEndpointMetadata, toEnvoyClusterFields } from './envoy-upstream.js';
 import { TYPE_URLS, toDuration, xdsCodec } from './schema.js';
 
 type Settings = Pick<ServiceSettings, 'policy' | 'fields'>;
@@ -46,6 +44,7 @@ const LB_POLICY_ROUND_ROBIN = 0;
 const LB_POLICY_RING_HASH = 2;
 const HEALTH_STATUS_HEALTHY = 1;
 const INT32_MAX = 0x7fff_ffff;
+const UNLIMITED = { value: INT32_MAX };
 
 const RETRY_BACKOFF = { baseInterval: toDuration(10), maxInterval: toDuration(100) };
 /** Used while `ejection.failurePercent` is 0, since gRPC does not count consecutive errors. */
@@ -91,27 +90,29 @@ export function encodeListener(name: string, settings: Settings): Buffer {
   return xdsCodec('Listener').encode({ name, apiListener: { apiListener } });
 }
 
-export function encodeCluster(name: string, settings: Settings, kind: XdsClientKind): Buffer {
+export function encodeCluster(
+  name: string,
+  { instances, settings }: { readonly instances: readonly Instance[]; readonly settings: Settings },
+  { kind, instanceCaFile }: Pick<XdsNode, 'kind' | 'instanceCaFile'>,
+): Buffer {
+  const mainPortInstances = parseResourceName(name)?.portName === undefined ? instances : [];
   return xdsCodec('Cluster').encode({
     name,
     type: DISCOVERY_TYPE_EDS,
     edsClusterConfig: { edsConfig: { ads: {}, resourceApiVersion: API_VERSION_V3 } },
     lbPolicy: isRingHash(settings) ? LB_POLICY_RING_HASH : LB_POLICY_ROUND_ROBIN,
-    // Without this, clients fail calls beyond 1,024 concurrent ones.
-    circuitBreakers: { thresholds: [{ maxRequests: { value: INT32_MAX } }] },
+    // Each default is 1,024. Over HTTP/1.1, Envoy needs a connection for every call.
+    circuitBreakers: {
+      thresholds: [
+        { maxRequests: UNLIMITED, maxConnections: UNLIMITED, maxPendingRequests: UNLIMITED },
+      ],
+    },
     outlierDetection: toOutlierDetection(settings),
     // Always set, because Java does not start reporting if it is added later.
     lrsServer: { self: {} },
-    typedExtensionProtocolOptions: kind === 'envoy' ? encodeProtocolOptions() : {},
+    ...(kind === 'envoy' &&
+      toEnvoyClusterFields(mainPortInstances, instanceCaFile || INSTANCE_CA_DEFAULT)),
   });
-}
-
-/** Makes Envoy use the caller's HTTP version. Its default, HTTP/1.1, fails every gRPC call. */
-function encodeProtocolOptions() {
-  const value = xdsCodec('HttpProtocolOptions').encode({
-    useDownstreamProtocolConfig: { httpProtocolOptions: {}, http2ProtocolOptions: {} },
-  });
-  return { [HTTP_OPTIONS_KEY]: { typeUrl: TYPE_URLS.httpProtocolOptions, value } };
 }
 
 /**
@@ -123,11 +124,16 @@ export function encodeAssignment(
   state: { readonly instances: readonly Instance[]; readonly settings: SettingsWithRelease },
   { zone: clientZone, kind }: Pick<XdsNode, 'zone' | 'kind'>,
 ): Buffer {
-  const { endpoints, isSplit } = routeByIpAddress(
-    state.instances,
-    getVersionPolicy(state.settings.release),
-    parseResourceName(name)?.portName,
-  );
+  const versions = getVersionPolicy(state.settings.release);
+  const portName = parseResourceName(name)?.portName;
+  // TLS and the base path belong to the main port. gRPC has no base path, and picks only among the
+  // connections that its own credentials could open.
+  const hasMetadata = kind === 'envoy' && portName === undefined;
+  const instances =
+    kind === 'other' && portName === undefined
+      ? selectUniform(state.instances, versions)
+      : state.instances;
+  const { endpoints, isSplit } = routeByIpAddress(instances, versions, portName);
   // Clients use only the first priority, which would distort a split, and reject an empty one.
   const prefersZone =
     !isSplit && clientZone !== '' && endpoints.some(({ zone }) => zone === clientZone);
@@ -142,12 +148,19 @@ export function encodeAssignment(
         {
           endpoint: { address: { socketAddress: { address, portValue: port } } },
           healthStatus: HEALTH_STATUS_HEALTHY,
+          metadata: hasMetadata ? toEndpointMetadata(endpoints[i]!) : undefined,
           // Envoy reads only this weight. Under RING_HASH, gRPC multiplies it by the locality's.
           loadBalancingWeight: { value: kind === 'grpc' ? 1 : weights[i] },
         },
       ],
     })),
   });
+}
+
+/** Selects the instances that a client can call with one scheme and base path for all. */
+function selectUniform(instances: readonly Instance[], versions: VersionPolicy | undefined) {
+  const assumption = inferAssumption(instances, versions);
+  return instances.filter((instance) => matchesAssumption(instance, assumption));
 }
 
 /** Scales positive weights, if necessary, to positive integers whose sum fits in 31 bits. */

@@ -16,6 +16,10 @@ export const TYPE_URLS = {
   httpConnectionManager: `${ENVOY}.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager`,
   httpProtocolOptions: `${ENVOY}.extensions.upstreams.http.v3.HttpProtocolOptions`,
   router: `${ENVOY}.extensions.filters.http.router.v3.Router`,
+  headerMutation: `${ENVOY}.extensions.filters.http.header_mutation.v3.HeaderMutation`,
+  lua: `${ENVOY}.extensions.filters.http.lua.v3.Lua`,
+  upstreamCodec: `${ENVOY}.extensions.filters.http.upstream_codec.v3.UpstreamCodec`,
+  upstreamTlsContext: `${ENVOY}.extensions.transport_sockets.tls.v3.UpstreamTlsContext`,
 } as const;
 
 interface Messages {
@@ -26,6 +30,9 @@ interface Messages {
   Listener: xds.Listener;
   HttpConnectionManager: xds.HttpConnectionManager;
   HttpProtocolOptions: xds.HttpProtocolOptions;
+  HeaderMutationFilter: xds.HeaderMutationFilter;
+  Lua: xds.Lua;
+  UpstreamTlsContext: xds.UpstreamTlsContext;
   Cluster: xds.Cluster;
   ClusterLoadAssignment: xds.ClusterLoadAssignment;
 }

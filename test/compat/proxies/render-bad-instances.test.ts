@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { parseTemplate, toTemplateServers } from '../../../src/cli/commands/render/template.js';
+import { parseTemplate } from '../../../src/cli/commands/render/template.js';
+import { toTemplateServers } from '../../../src/cli/commands/render/template-servers.js';
 import { instance } from '../../support/builders/instance.js';
 import { useSingleMemberCluster } from '../../support/clusters/one-member.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
@@ -79,7 +80,7 @@ describe.for(['nginx', 'haproxy'] as const)('the template for %s', (name) => {
     const instances = Array.from({ length: 20_000 }, (_, i) =>
       instance({ id: `i${i}`, address: '10.0.0.1', port: i + 1, sequence: i % 19_999 }),
     );
-    const servers = new Map([['web', toTemplateServers(instances)]]);
-    expectAccepted(parseTemplate(readFileSync(template, 'utf8')).render(servers));
+    const servers = toTemplateServers(instances);
+    expectAccepted(parseTemplate(readFileSync(template, 'utf8')).render(() => servers));
   });
 });

@@ -4,8 +4,16 @@
  */
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { createServer, get, type IncomingMessage } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import {
+  createServer,
+  get,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerResponse,
+} from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
+import { type AddressInfo, connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -22,6 +30,7 @@ import {
   vi,
 } from 'vitest';
 import { parse } from 'yaml';
+import { CONNECTIONS_MAX, HEADER_BYTES_MAX } from '../../../src/agent/proxy/limits.js';
 import { AgentProcess } from '../../support/agent/process.js';
 import { serveHttp } from '../../support/agent/proxy.js';
 import type { CommandOrReason } from '../../support/consul/programs.js';
@@ -30,6 +39,7 @@ import { recordMeasurement } from '../../support/fault-injection/drill.js';
 import { freePorts } from '../../support/network/ports.js';
 import { startPair } from '../../support/regions/region.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/security/credentials.js';
 import { COMPILE_TIMEOUT_MS, Program, removeDir } from '../../support/system/languages.js';
 import { Process } from '../../support/system/processes.js';
 import { installEnvoy } from '../../support/xds/programs.js';
@@ -210,6 +220,131 @@ test('Envoy forwards gRPC calls to a service, and no call to its xDS server', as
     });
   await poll(() => callGrpc('web')).toBe('a');
   expect(await call(JSON.parse(file).static_resources.clusters[0].name)).toBe('400');
+});
+
+/** Starts Envoy with one plain instance of `web`, which responds with the path of the request. */
+async function startWithEcho(flags = '') {
+  const fixture = await startFixture('a member');
+  const add = async (service: string, server: Server, fields = {}) => {
+    await once(server.listen({ port: 0, host: '127.0.0.1', backlog: 4_096 }), 'listening');
+    onTestFinished(() => server.close().closeAllConnections());
+    const { address, port } = server.address() as AddressInfo;
+    const instance = { address, port, ...fields };
+    await fixture.cluster.admin.register(service, instance, { id: `i${port}`, static: true });
+  };
+  await add('web', createServer(echoPath));
+  const config = JSON.parse(await fixture.run(fixture.bootstrap + flags));
+  const [{ route }] =
+    config.static_resources.listeners[0].filter_chains[0].filters[0].typed_config.route_config
+      .virtual_hosts[0].routes;
+  route.retry_policy = { retry_on: 'retriable-4xx' };
+  startEnvoy(JSON.stringify(config));
+  await poll(() => fixture.call('web')).toBe('/');
+  /** Sends the text of a request, and returns that of the response. */
+  const send = (head: string, body = '') => {
+    const socket = connect(fixture.port, '127.0.0.1');
+    socket.write(`${head}\r\nconnection: close\r\n\r\n${body}`);
+    return text(socket);
+  };
+  return { ...fixture, add, send };
+}
+
+const echoPath: RequestListener = ({ url }, response) => response.end(url);
+
+test('Envoy calls an https instance over TLS, if its certificate has the CA and the address', async () => {
+  const [authority, otherAuthority] = [await mintAuthority('a', 1), await mintAuthority('b', 1)];
+  writeFileSync(join(dir, 'instances.crt'), authority.cert);
+  const { add, call, sample } = await startWithEcho(' --instance-ca instances.crt');
+  const errors: unknown[] = [];
+  const addSecure = async (service: string, issuer = authority, hosts = ['127.0.0.1']) => {
+    const pair = await issueMemberCertificate(issuer, 'x', { hosts });
+    const server = createSecureServer(pair, (_, response) => response.end('tls'));
+    server.on('tlsClientError', ({ code }: NodeJS.ErrnoException) => errors.push(code));
+    await add(service, server, { protocol: 'https' });
+  };
+  await addSecure('other-ca', otherAuthority);
+  await addSecure('other-address', authority, ['10.0.0.1']);
+  await addSecure('web');
+  await addSecure('last');
+  await poll(() => call('last')).toBe('tls');
+  await poll(() => sample('web', 20)).toEqual({ '/': 10, tls: 10 });
+  expect([await call('other-ca'), await call('other-address')]).toEqual(['503', '503']);
+  await poll(() => errors.length).toBeGreaterThanOrEqual(2);
+  expect(errors).not.toContain('ERR_SSL_HTTP_REQUEST');
+});
+
+test('Envoy prepends the base path of the instance that it picks, also in a retry', async () => {
+  const { add, call, sample, send } = await startWithEcho();
+  await add('web', createServer(echoPath), { basePath: '/shop' });
+  const forged = { 'rollcall-base-path': '/admin' };
+  await poll(() => sample('web', 20, forged)).toEqual({ '/': 10, '/shop/': 10 });
+  let calls = 0;
+  const flaky = createServer(({ url, headers }, response) => {
+    response.writeHead(calls++ % 2 === 0 ? 409 : 200, { location: headers.goto ?? '/' }).end(url);
+  });
+  await add('shop', flaky, { basePath: 'shop/' });
+  await poll(() => call('shop')).toBe('/shop/');
+  const getShop = (path: string, header = 'a: b') =>
+    send(`GET ${path} HTTP/1.1\r\nhost: shop\r\n${header}`);
+  expect(await getShop('/a?b=/../')).toContain('/shop/a?b=/../');
+  for (const path of ['/../a', '/a/%2E.%2fb', '/..;x/a', '/..'])
+    expect(await getShop(path)).toMatch(/^HTTP\/1.1 400/);
+  expect(await getShop('/a.B/C', 'content-type: application/grpc')).not.toContain('/shop');
+  for (const [location, expected] of [
+    ['/shop/a?b', '/a?b'],
+    ['http://shop:80/shop', '/'],
+    ['/shop//other', '/.//other'],
+    ['/shopping', '/shopping'],
+    ['http://other/shop/a', 'http://other/shop/a'],
+  ])
+    expect(await getShop('/', `goto: ${location}`)).toContain(`location: ${expected}\r\n`);
+});
+
+test("Envoy accepts as many open requests as the agent's proxy", async () => {
+  const { port, add, call } = await startWithEcho();
+  const held: ServerResponse[] = [];
+  const server = createServer(({ headers }, response) =>
+    headers.hold ? held.push(response) : response.end('a'),
+  );
+  await add('chat', server);
+  await poll(() => call('chat')).toBe('a');
+  const polls = Array.from({ length: CONNECTIONS_MAX }, () => request(port, 'chat', { hold: '1' }));
+  await poll(() => held.length).toBe(CONNECTIONS_MAX);
+  expect(await call('chat')).toBe('a');
+  for (const response of held) response.end('b');
+  expect(new Set(await Promise.all(polls))).toEqual(new Set(['b']));
+});
+
+test("Envoy accepts the headers, trailers, versions and upgrades that the agent's proxy does", async () => {
+  const { port, add, call, send } = await startWithEcho();
+  const server = createServer(
+    { maxHeaderSize: 2 * HEADER_BYTES_MAX },
+    async (incoming, response) => {
+      await text(incoming);
+      for (const [name, value] of Object.entries(incoming.headers))
+        if (name.startsWith('echo')) response.setHeader(name, value!);
+      response.addTrailers(incoming.trailers);
+      response.write('a');
+      response.end();
+    },
+  );
+  server.on('upgrade', (_, socket) =>
+    socket.end('HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n'),
+  );
+  await add('echo', server);
+  await poll(() => call('echo')).toBe('a');
+  const large = `echo: ${'x'.repeat(HEADER_BYTES_MAX - 100)}`;
+  const many = Array.from({ length: 500 }, (_, i) => `echo${i}: x`).join('\r\n');
+  for (const headers of [large, many])
+    expect(await send(`GET / HTTP/1.1\r\nhost: echo\r\n${headers}`)).toContain(headers);
+  expect(await send('GET / HTTP/1.0\r\nhost: echo')).toMatch(/^HTTP\/1.0 200/);
+  const chunked = 'POST / HTTP/1.1\r\nhost: echo\r\ntransfer-encoding: chunked';
+  expect(await send(chunked, '0\r\nsum: 1\r\n\r\n')).toContain('sum: 1');
+  const headers = { host: 'echo', connection: 'upgrade', upgrade: 'websocket' };
+  const outgoing = get({ host: '127.0.0.1', port, headers });
+  const [response] = await Promise.race([once(outgoing, 'upgrade'), once(outgoing, 'response')]);
+  response.socket.destroy();
+  expect(response.statusCode).toBe(101);
 });
 
 test("the guide's static cluster follows a drain although it has active health checks", async () => {

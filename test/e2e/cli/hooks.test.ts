@@ -131,7 +131,16 @@ describe('an --exec hook', () => {
     await watch.until(({ err }) => (err.includes('exited with code 3') ? true : undefined));
     await rig.client.register('fails', addressAt(1), { id: 'a' });
     await watch.until(({ err }) => (err.includes('join fails/a') ? true : undefined));
-    expect(readRuns()).toHaveLength(2);
+    const events = readRuns().map((line) => line.split(' ')[0]);
+    expect([...new Set(events)]).toEqual(['snapshot', 'join']);
+  });
+
+  it('`watch --exec` repeats a failed run without a further change', async () => {
+    const marker = join(dir, 'failed');
+    const script = recordingScript(`test -e ${marker} || { touch ${marker}; exit 3; }`);
+    processes.start('watch', 'retried', '--exec', script);
+    await expect.poll(readRuns, POLL_OPTIONS).toHaveLength(2);
+    expect(readRuns()[1]).toBe(readRuns()[0]);
   });
 
   it('`watch --exec` lets a running command finish after SIGTERM', async () => {

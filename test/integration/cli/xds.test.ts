@@ -54,6 +54,18 @@ describe('rollcall xds bootstrap', () => {
     expect(node).toEqual({ id: 'shop', locality: { zone: 'a' } });
   });
 
+  test("names the instances' CA for Envoy, by default the one that the agent's proxy adds", async () => {
+    vi.stubEnv('NODE_EXTRA_CA_CERTS', '/tls/extra.pem');
+    const getMetadata = async (...flags: string[]) =>
+      (await bootstrap('--agent', ...flags)).node.metadata;
+    expect(await getMetadata('--envoy')).toEqual({ instance_ca_file: '/tls/extra.pem' });
+    expect(await getMetadata('--envoy', '--instance-ca', '/a.pem')).toEqual({
+      instance_ca_file: '/a.pem',
+    });
+    expect(await getMetadata()).toBeUndefined();
+    await expect(getMetadata('--instance-ca', '/a.pem')).rejects.toThrow(UsageError);
+  });
+
   test('includes the token and the client certificate only with --with-credentials', async () => {
     useTls();
     const ca = { ca_certificate_file: '/tls/ca.pem' };
@@ -98,10 +110,20 @@ describe('rollcall why', () => {
     await client.register('web', { address: 'web.example', port: 80 }, { id: 'named' });
     await client.register('web', { address: '10.0.0.1', port: 80 }, { id: 'old' });
     await client.register('web', { address: '10.0.0.1', port: 80 }, { id: 'new' });
+    await client.register(
+      'pay',
+      { address: '10.0.0.3', port: 443, protocol: 'https' },
+      { id: 'a' },
+    );
     const ports = { grpc: 81 };
     await client.register('web', { address: '10.0.0.2', port: 80, ports }, { id: 'complete' });
   });
   afterAll(() => cluster.close());
+
+  test.each(['pay', 'pay/a'])('%s names the instance with TLS', async (target) => {
+    const { out } = await run('--endpoints', cluster.endpoints.join(), 'why', target);
+    expect(out).toContain('pay/a uses TLS');
+  });
 
   test.each([
     ['web', [/web\/named: .*host name/, /web\/old: new has the same address/]],

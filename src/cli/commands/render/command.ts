@@ -2,8 +2,8 @@
  * `rollcall render TEMPLATE:OUT`: renders configuration files from the catalog and keeps them up to
  * date, like consul-template.
  */
-import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { readTextFile } from '../../../common/lib/fs/read-text-file.js';
 import {
   HOOK_MS_DEFAULT,
   RENDER_DEBOUNCE_MS_DEFAULT,
@@ -11,6 +11,7 @@ import {
 import { type Command, withClient } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { execInitShellIfPid1, runUntilSignal } from '../../exec/signals.js';
+import { TEMPLATE_BYTES_MAX } from '../../limits.js';
 import { IS_WINDOWS } from '../../windows.js';
 import type { Rendering } from './render-loop.js';
 
@@ -18,9 +19,10 @@ const TEMPLATE_HELP = `
 Templates use Mustache syntax. The section between {{#service web}} and {{/service web}} is rendered once for
 each server of web that receives traffic; the section between {{^service web}} and {{/service web}} if none does.
 A drained, starting or DOWN server is never included. Each server has id, sequence, address, ip, port,
-hostPort, ipPort, url, protocol, basePath, weight (1 to 256), zone, state, suspect (true if it timed out and is
-served as a last resort), tags.NAME and ports.NAME, as in {{address}}. In ip and ipPort, a host name is resolved:
+hostPort, ipPort, url, protocol, tls, basePath, weight (1 to 256), zone, state, suspect (true if it timed out and is
+served as a last resort), primary, tags.NAME and ports.NAME, as in {{address}}. In ip and ipPort, a host name is resolved:
 a template that uses either omits a server whose name does not resolve, with a warning.
+{{#service https://web/shop}} has only the servers with TLS and that base path, and http://web those with neither.
 Characters that could start a new line or directive are replaced with _; {{{tags.NAME}}} leaves them unescaped.
 
 Example templates are in cluster/render of this package: nginx, haproxy, envoy and hosts. Copy one, and replace web.
@@ -91,14 +93,14 @@ async function loadRendering(templateArg: string): Promise<Rendering> {
       'specify a template, optionally followed by :OUT',
     );
   const { parseTemplate } = await import('./template.js');
-  const text = await readFile(path, 'utf8');
   try {
     return {
-      template: parseTemplate(text),
+      template: parseTemplate(readTextFile(path, TEMPLATE_BYTES_MAX)),
       out: outputPath && resolve(outputPath),
       path: resolve(path),
     };
   } catch (error) {
+    if ((error as NodeJS.ErrnoException).syscall !== undefined) throw error;
     throw new UsageError(`${path}: ${(error as Error).message}`, 'see `rollcall render --help`');
   }
 }

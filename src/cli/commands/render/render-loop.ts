@@ -11,10 +11,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { InternalClient } from '../../../client/api/internal.js';
 import type { Client } from '../../../client/index.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
-import { exponentialDelayMs } from '../../../common/lib/backoff.js';
 import { ignoreNotFound, writeFileAtomic } from '../../../common/lib/fs/atomic-write.js';
 import { systemTime } from '../../../common/lib/time/system-clock.js';
-import { withTimeout } from '../../../common/lib/time/timeout.js';
 import { POLLER_IDLE_TIMEOUT_MS } from '../../../common/model/limits.js';
 import { ROOT } from '../../../common/model/path.js';
 import { describeCause, Failure } from '../../errors.js';
@@ -26,9 +24,11 @@ import {
   describeFailedHook,
   runHook,
 } from '../watch/hooks.js';
+import { runWithRetries } from '../watch/retries.js';
 import { type ServiceUpdate, watchService } from '../watch/service-updates.js';
 import { HostResolver, LOOKUP_TTL_MS, type Resolutions } from './host-resolver.js';
-import { isHostName, type Template, toTemplateServers, validateServer } from './template.js';
+import type { Template } from './template.js';
+import { isHostName, listServers } from './template-servers.js';
 
 export interface Rendering {
   readonly template: Template;
@@ -50,8 +50,6 @@ export interface RenderPlan {
 /** The latest instances and traffic splits of the services that the templates reference. */
 type ServiceData = Map<string, ServiceUpdate>;
 
-/** Delay before the first retry. It doubles after each further failure. */
-const RETRY_BACKOFF = { baseMs: 1_000, maxMs: 60_000 };
 /** The time that a proxy is given to load its file. A reload command only signals it. */
 const RELOAD_MS = 1_000;
 const DEFAULT_FILE_MODE = 0o644;
@@ -70,9 +68,9 @@ export async function runRenderLoop(
   );
   const isComplete = () => serviceData.size === services.size;
   const resolver = new HostResolver(systemTime, (name) => lookup(name, { all: true }));
-  let failures = 0;
+  let hasFailed = false;
   // Render periodically, so that host names are resolved again. After a failure, the retries do.
-  const refreshes = tick(serviceData, () => resolver.hasNames && failures === 0, signal);
+  const refreshes = tick(serviceData, () => resolver.hasNames && !hasFailed, signal);
   const updates = coalesceLatest([...sources, refreshes], plan.debounceMs, isComplete);
   const renderer = new Renderer(client, plan, resolver);
   const reader = `rollcall render on ${hostname()}`;
@@ -83,24 +81,17 @@ export async function runRenderLoop(
   };
   const reportTimer = setInterval(reportDelay, POLLER_IDLE_TIMEOUT_MS / 4).unref();
   signal.addEventListener('abort', () => clearInterval(reportTimer));
-  let pendingUpdate: ReturnType<typeof updates.next> | undefined;
-  while (!signal.aborted) {
-    // Keep one `next()` call pending: the iterator delivers updates only on demand.
-    pendingUpdate ??= updates.next();
-    const pauseMs = exponentialDelayMs(RETRY_BACKOFF, failures - 1);
-    const update =
-      failures === 0 ? await pendingUpdate : await withTimeout(systemTime, pauseMs, pendingUpdate);
-    if (update?.done === true) return;
-    if (update !== undefined) pendingUpdate = undefined;
+  await runWithRetries(updates, { time: systemTime, signal }, async () => {
     const error = await renderer.render(serviceData);
     if (plan.isOnce) {
       if (error !== undefined) throw new Failure(error);
-      return;
+      return 'stop';
     }
     reportDelay();
-    failures = error === undefined ? 0 : failures + 1;
-    if (error !== undefined) note(`rollcall: ${error}; retrying until it succeeds`);
-  }
+    hasFailed = error !== undefined;
+    if (hasFailed) note(`rollcall: ${error}; retrying until it succeeds`);
+    return hasFailed ? 'failed' : 'succeeded';
+  });
 }
 
 /** Updates and yields `serviceData` whenever the service's instances or traffic split change. */
@@ -136,20 +127,11 @@ function renderText(
   { resolutions, warnings }: { readonly resolutions: Resolutions; readonly warnings: Set<string> },
 ): string {
   const usedResolutions = template.needsIp ? resolutions : undefined;
-  const serversByService = template.services.map((service) => {
-    const { instances, versions } = serviceData.get(service)!;
-    for (const instance of instances) {
-      const reason = validateServer(instance, usedResolutions);
-      if (reason !== undefined) warnings.add(`${service}/${instance.id} is skipped: ${reason}`);
-    }
-    const servers = toTemplateServers(instances, versions, usedResolutions);
-    if (instances.length === 0)
-      warnings.add(`${service} has no registered instances: files are written without it`);
-    else if (servers.length === 0)
-      warnings.add(`no instance of ${service} is UP: files are written without it`);
-    return [service, servers] as const;
+  return template.render((section) => {
+    const list = listServers(section, serviceData.get(section.service)!, usedResolutions);
+    for (const warning of list.warnings) warnings.add(warning);
+    return list.servers;
   });
-  return template.render(new Map(serversByService));
 }
 
 class Renderer {
@@ -234,17 +216,25 @@ class Renderer {
 }
 
 /**
- * Atomically replaces the file if its content differs, preserving its permissions. Returns whether
- * it was written.
+ * Atomically replaces the file if its content differs, and keeps as much of its owner, group and mode
+ * as this process may. Returns whether it was written.
  */
 async function writeIfChanged(path: string, text: string): Promise<boolean> {
   const currentText = await ignoreNotFound(readFile(path, 'utf8'));
   if (currentText === text) return false;
-  const mode = (await ignoreNotFound(stat(path)))?.mode ?? DEFAULT_FILE_MODE;
-  await writeFileAtomic(path, mode & PERMISSION_BITS, async (file) => {
-    // Set the mode explicitly, because the umask may have cleared bits when the file was created.
-    await file.chmod(mode & PERMISSION_BITS);
+  const oldStats = await ignoreNotFound(stat(path));
+  const mode = (oldStats?.mode ?? DEFAULT_FILE_MODE) & PERMISSION_BITS;
+  const { uid, gid } = await writeFileAtomic(path, mode, async (file) => {
     await file.writeFile(text);
+    // The umask, a change of owner and the write may each have cleared bits. A device keeps its own.
+    if (oldStats?.isFile() !== false) await file.chmod(mode);
+    return file.stat();
   });
+  if (oldStats !== undefined && (uid !== oldStats.uid || gid !== oldStats.gid))
+    note(
+      printable(
+        `rollcall: ${path} now belongs to ${uid}:${gid}, because this user may not give it to ${oldStats.uid}:${oldStats.gid}`,
+      ),
+    );
   return true;
 }

@@ -36,8 +36,9 @@ run lead to one more run for the latest state. Its environment has ROLLCALL_EVEN
 leave, split when a split changed the URLs, or changes for several at once), ROLLCALL_SERVICE, ROLLCALL_ID,
 ROLLCALL_REASON, ROLLCALL_REVISION, ROLLCALL_INSTANCES (JSON) and ROLLCALL_URLS (of those that receive traffic,
 separated by spaces: splits and weights of 0 are applied, and suspects are a last resort); its standard input
-has the same data as JSON. Lists above 120 KiB are on standard input only. A run that fails is reported and the
-watch continues. A run that takes longer than --exec-timeout is killed with its children. The list is empty only
+has the same data as JSON. Lists above 120 KiB are on standard input only. A run that fails is reported, and
+repeated after 1 s, 2 s, 4 s, up to a minute, until it succeeds or the next change replaces it.
+A run that takes longer than --exec-timeout is killed with its children. The list is empty only
 if the cluster confirmed it, never because a connection was lost. After a restore, the earlier list is kept for up
 to a minute, as in the SDK, and each change is a snapshot. With --each, a command that falls far behind gets a
 snapshot instead of the changes it missed. On Ctrl-C or SIGTERM this command waits for the current run; a second

@@ -1,6 +1,6 @@
 /**
  * Runs the command of `rollcall watch --exec`. It handles changes one at a time, in order. A failure
- * is reported on stderr and never stops the watch; stdout belongs to the command.
+ * is reported on stderr and retried, and never stops the watch; stdout belongs to the command.
  *
  * Memory is bounded. While the command runs, only the latest change is buffered. With `each`, the
  * queue of `watchService` is the limit, and on overflow it is replaced with a resync snapshot.
@@ -21,6 +21,7 @@ import { terminateRemainingChildren } from '../../exec/remaining-children.js';
 import { waitForAbort } from '../../exec/signals.js';
 import { type InstanceJson, toInstanceJson } from '../../json-output.js';
 import { note } from '../../output.js';
+import { runWithRetries } from './retries.js';
 import { type ServiceEvent, type ServiceUpdate, watchService } from './service-updates.js';
 
 export interface HookOptions {
@@ -46,14 +47,14 @@ export async function runHooks(
   const notifications = each
     ? notifyEachChange(service, updates)
     : notifyLatestState(service, hooks, updates);
-  for await (const notification of notifications) {
+  await runWithRetries(notifications, { time: systemTime, signal }, async (notification) => {
     const code = await runHook(command, toHookInput(notification), timeoutMs);
-    if (code !== 0) {
-      const failure = describeFailedHook(command, code, timeoutMs);
-      note(`rollcall: ${describeNotification(notification)}: ${failure}`);
-    }
-    if (signal.aborted) return;
-  }
+    if (code === 0) return 'succeeded';
+    const failure = describeFailedHook(command, code, timeoutMs);
+    note(`rollcall: ${describeNotification(notification)}: ${failure}`);
+    return 'failed';
+  });
+  await notifications.return(undefined);
 }
 
 type Updates = AsyncIterable<ServiceUpdate>;

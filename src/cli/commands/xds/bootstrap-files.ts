@@ -1,6 +1,13 @@
 /** Builds the bootstrap files of gRPC and Envoy. Has no side effects. */
 import { parseHostPort, parseIp } from '../../../common/lib/net/address.js';
-import { HASH_KEY_HEADER, HTTP_OPTIONS_KEY, ROUTER_FILTER } from '../../../common/model/xds.js';
+import {
+  ENVOY_HEADERS_KIB_MAX,
+  ENVOY_HEADERS_MAX,
+  HASH_KEY_HEADER,
+  HTTP_OPTIONS_KEY,
+  ROUTER_FILTER,
+  TLS_SOCKET,
+} from '../../../common/model/xds.js';
 import { UsageError } from '../../errors.js';
 
 /** Absolute paths, under their keys in gRPC's file. */
@@ -72,6 +79,14 @@ function buildListener(listen: string): object {
       '@type': `${EXTENSIONS}.filters.network.http_connection_manager.v3.HttpConnectionManager`,
       stat_prefix: 'rollcall',
       strip_any_host_port: true,
+      // The following options accept what the agent's proxy accepts, and Envoy's defaults do not.
+      max_request_headers_kb: ENVOY_HEADERS_KIB_MAX,
+      common_http_protocol_options: { max_headers_count: ENVOY_HEADERS_MAX },
+      http_protocol_options: { accept_http_10: true, enable_trailers: true },
+      upgrade_configs: [{ upgrade_type: 'websocket' }],
+      // A day is the longest `proxy.responseTimeoutMs`. The default ends a quiet call in 5 minutes.
+      stream_idle_timeout: '86400s',
+      request_headers_timeout: '300s',
       route_config: { virtual_hosts: [{ name: 'services', domains: ['*'], routes }] },
       http_filters: [{ name: ROUTER_FILTER, typed_config: router }],
     },
@@ -110,7 +125,7 @@ function buildTlsSocket(tls: TlsFiles, host: string, isName: boolean): object {
     private_key: { filename: tls.private_key_file },
   };
   return {
-    name: 'envoy.transport_sockets.tls',
+    name: TLS_SOCKET,
     typed_config: {
       '@type': `${EXTENSIONS}.transport_sockets.tls.v3.UpstreamTlsContext`,
       ...(isName && { sni: host }),

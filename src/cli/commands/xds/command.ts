@@ -12,6 +12,7 @@ import {
   parseHostPort,
   parseIp,
 } from '../../../common/lib/net/address.js';
+import { INSTANCE_CA_DEFAULT, INSTANCE_CA_KEY } from '../../../common/model/xds.js';
 import { LISTENERS } from '../../../protocols/listener-definitions.js';
 import { type Command, resolveEndpoints, withClient } from '../../command-helpers.js';
 import { Failure, UsageError } from '../../errors.js';
@@ -25,6 +26,7 @@ const PROBE_TIMEOUT_MS = 1_000;
 interface BootstrapFlags {
   readonly server?: string;
   readonly envoy?: string;
+  readonly instanceCa?: string;
   readonly agent?: true;
   readonly zone?: string;
   readonly nodeId?: string;
@@ -45,6 +47,10 @@ export function addXds(program: Command): void {
       new Option('--envoy [ip:port]', 'print a file for Envoy, which listens at this address')
         .preset(ENVOY_LISTEN_DEFAULT)
         .argParser(parseListenAddress),
+    )
+    .option(
+      '--instance-ca <file>',
+      `with --envoy: CAs of https instances (default: $NODE_EXTRA_CA_CERTS, or ${INSTANCE_CA_DEFAULT})`,
     )
     .option('--agent', "use the agent on the client's host, without TLS")
     .option('--zone <zone>', "the client's zone, whose instances it prefers")
@@ -73,6 +79,11 @@ function parseListenAddress(text: string): string {
 }
 
 async function printBootstrap(command: Command, flags: BootstrapFlags): Promise<void> {
+  if (flags.instanceCa !== undefined && flags.envoy === undefined)
+    throw new UsageError(
+      '--instance-ca requires --envoy',
+      'a gRPC client verifies instances with the credentials of its channel',
+    );
   const server = flags.server ?? (await findServer(command, flags));
   const tls = findTlsFiles(flags);
   const token = await readToken(flags);
@@ -87,11 +98,17 @@ async function printBootstrap(command: Command, flags: BootstrapFlags): Promise<
       `clients would send the token to ${server} in plaintext`,
       'use TLS with --ca, use --agent, or allow it with --insecure',
     );
+  // The agent's proxy takes a private CA from the same variable.
+  const instanceCa = flags.envoy && (flags.instanceCa ?? process.env.NODE_EXTRA_CA_CERTS);
+  const metadata = {
+    ...(token !== undefined && { token }),
+    ...(instanceCa && { [INSTANCE_CA_KEY]: resolve(instanceCa) }),
+  };
   // Node.js clients require both an ID and a locality.
   const node = {
     id: flags.nodeId ?? hostname(),
     locality: { zone: flags.zone ?? '' },
-    ...(token !== undefined && { metadata: { token } }),
+    ...(Object.keys(metadata).length > 0 && { metadata }),
   };
   const config = { server, tls, node };
   const bootstrap =

@@ -3,10 +3,10 @@
 import { InstanceKeys } from '../../../common/catalog/instance-keys.js';
 import { getRole } from '../../../common/catalog/roles.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
+import { getUrlParts } from '../../../common/catalog/url-parts.js';
 import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import { invalidArgument } from '../../../common/model/errors.js';
-import { TLS_PROTOCOLS } from '../../../common/model/instance.js';
 import type { Instance } from '../../index.js';
 
 /** The headers that a redirect to another origin drops, as in the Fetch standard and undici. */
@@ -45,13 +45,9 @@ export interface HttpAddress {
   readonly base: string;
 }
 
-function toHttpAddress({ protocol, address, port, basePath }: Instance): HttpAddress {
-  const base = basePath.replace(/^\/+|\/+$/g, '');
-  return {
-    isSecure: TLS_PROTOCOLS.has(protocol),
-    authority: formatHostPort(address, port),
-    base: base === '' ? '' : `/${base}`,
-  };
+function toHttpAddress(instance: Instance): HttpAddress {
+  const { isSecure, basePath } = getUrlParts(instance);
+  return { isSecure, authority: formatHostPort(instance.address, instance.port), base: basePath };
 }
 
 export const getHttpAddress = memoizeWeak(toHttpAddress);

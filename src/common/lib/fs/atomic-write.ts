@@ -21,7 +21,8 @@ import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const TEMP_SUFFIX_BYTES = 6;
-const ROOT_UID = 0;
+/** The errors for an owner that this process may not set, or that its user namespace lacks. */
+const CHOWN_REJECTIONS = ['EPERM', 'EINVAL', 'ENOTSUP'];
 const IS_WINDOWS = process.platform === 'win32';
 /** The errors with which Windows reports that a file is open in another process. */
 const SHARING_VIOLATIONS = ['EPERM', 'EACCES', 'EBUSY'];
@@ -86,16 +87,25 @@ async function writeNewFile<T>(
 ): Promise<T> {
   const file = await open(path, 'wx', mode);
   try {
-    // Preserve the owner when root replaces the file, so that readers of the old file can read the
-    // new one.
-    if (ownerStats !== undefined && process.getuid?.() === ROOT_UID)
-      await file.chown(ownerStats.uid, ownerStats.gid);
+    if (ownerStats !== undefined) await copyOwner(file, ownerStats);
     const result = await write(file);
     await file.sync();
     return result;
   } finally {
     await file.close();
   }
+}
+
+/**
+ * Sets the group and the owner, so that readers of the old file can read the new one. They are set
+ * separately, because only root may set the owner, and any member of the group may set that.
+ */
+async function copyOwner(file: FileHandle, { uid, gid }: Stats): Promise<void> {
+  const ignoreRejection = (error: NodeJS.ErrnoException) => {
+    if (!CHOWN_REJECTIONS.includes(error.code ?? '')) throw error;
+  };
+  await file.chown(-1, gid).catch(ignoreRejection);
+  await file.chown(uid, -1).catch(ignoreRejection);
 }
 
 /**

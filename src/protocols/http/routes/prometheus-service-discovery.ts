@@ -9,6 +9,7 @@ import {
   memoizeByService,
   receivesTraffic,
 } from '../../../common/catalog/routing.js';
+import { getUrlParts } from '../../../common/catalog/url-parts.js';
 import { getVersionPolicy } from '../../../common/catalog/version-policy.js';
 import { validateAddress } from '../../../common/codec/instance-address.js';
 import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
@@ -151,12 +152,16 @@ function buildLabels(
     __meta_rollcall_port: String(instance.port),
     __meta_rollcall_url: instance.url,
     __meta_rollcall_protocol: instance.protocol,
+    __meta_rollcall_base_path: getUrlParts(instance).basePath,
     __meta_rollcall_zone: instance.zone,
     __meta_rollcall_state: instance.state,
     __meta_rollcall_weight: String(instance.weight),
     __meta_rollcall_effective_weight: String(effectiveWeight),
     __meta_rollcall_suspect: String(instance.suspect === true),
   };
+  // The protocol is that of the main port.
+  if (getUrlParts(instance).isSecure && (instance.ports.metrics ?? instance.port) === instance.port)
+    labels.__scheme__ = 'https';
   for (const [kind, values] of Object.entries({ tag: instance.tags, port: instance.ports }))
     for (const [name, value] of Object.entries(values))
       labels[`__meta_rollcall_${kind}_${name.replaceAll(/\W/g, '_')}`] = String(value);

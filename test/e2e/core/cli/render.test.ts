@@ -3,8 +3,10 @@
  * the reload command until it succeeds.
  */
 
+import { execFile, spawnSync } from 'node:child_process';
 import {
   chmodSync,
+  chownSync,
   existsSync,
   mkdtempSync,
   readdirSync,
@@ -16,10 +18,14 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
+import { TEMPLATE_BYTES_MAX } from '../../../../src/cli/limits.js';
 import { normalizeOutput } from '../../../support/assertions/process-output.js';
 import { writeRelease } from '../../../support/builders/release.js';
 import { useSingleMemberCluster } from '../../../support/clusters/one-member.js';
+import { MAIN } from '../../../support/clusters/processes.js';
+import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
 
 const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
 let dir: string;
@@ -187,6 +193,44 @@ it('`render` rejects conflicting output paths, malformed arguments and invalid t
   expect(missingTemplateRun.err).toContain('no such file');
   const badOutputRun = await processes.run('render', '--once', `${writeTemplate('web')}/of/none`);
   expect(badOutputRun).toMatchObject({ code: 1 });
+});
+
+it('`render` reads a template as Windows saves it, or names the file and the cause', async () => {
+  await register('windows', 'a');
+  const renderFile = (content: string | Buffer) => {
+    writeFileSync(pathOf('saved'), content);
+    return processes.run('render', '--once', pathOf('saved'));
+  };
+  const text = '\ufeff{{#service windows}}\r\n{{id}}\r\n{{/service windows}}\r\n';
+  expect(await renderFile(text)).toMatchObject({ code: 0, out: 'a\n' });
+  for (const [content, cause] of [
+    [Buffer.from(text, 'utf16le'), 'is not UTF-8'],
+    [text + 'x'.repeat(TEMPLATE_BYTES_MAX), 'is larger than the limit of 512 KiB'],
+  ] as const)
+    expect(await renderFile(content)).toMatchObject({
+      code: 2,
+      err: expect.stringContaining(`saved: ${cause}`),
+    });
+});
+
+it('`render` keeps the group and the mode of a file without root, and reports the lost owner', async (context) => {
+  const canSwitchUser = process.getuid?.() === 0 && !spawnSync('setpriv', ['--version']).error;
+  skipIfMissing(context, canSwitchUser ? undefined : 'needs root and setpriv');
+  await register('owned', 'a');
+  writeFileSync(pathOf('owned'), 'old');
+  chownSync(pathOf('owned'), 1234, 2345);
+  chmodSync(pathOf('owned'), 0o2750);
+  // The capability lets the user read the checkout wherever it is, but not change an owner.
+  const user =
+    '--reuid 3456 --regid 3456 --groups 2345 --inh-caps +dac_override --ambient-caps +dac_override';
+  const { stderr } = await promisify(execFile)(
+    'setpriv',
+    [...user.split(' '), process.execPath, MAIN, 'render', '--once', writeTemplate('owned')],
+    { env: { PATH: process.env.PATH, HOME: dir, ROLLCALL_ENDPOINTS: processes.endpoints.join() } },
+  );
+  expect(read('owned')).toBe('a ');
+  expect(statSync(pathOf('owned'))).toMatchObject({ uid: 3456, gid: 2345, mode: 0o102750 });
+  expect(stderr).toContain('now belongs to 3456:2345');
 });
 
 it('`rollcall render` converts a traffic split into per-instance weights, and omits instances of a version that gets 0% of traffic', async () => {

@@ -78,6 +78,13 @@ test('an instance with an invalid address is not a target', async () => {
   expect(allTargets((await http.request('/prometheus?service=odd')).body)).toEqual(['10.0.0.1:80']);
 });
 
+test('an instance with TLS is scraped over HTTPS, unless it has a port of its own for metrics', async () => {
+  await registerTtl('pay/a', { port: 443, protocol: 'https' });
+  await registerTtl('pay/b', { port: 444, protocol: 'https', ports: { metrics: 9100 } });
+  const groups: TargetGroup[] = (await http.request('/prometheus?service=pay')).body;
+  expect(groups.map(({ labels }) => labels.__scheme__)).toEqual(['https', undefined]);
+});
+
 test('/prometheus rejects an invalid service name with 400', async () => {
   expect(await http.request('/prometheus?service=a%2Fb')).toMatchObject({ status: 400 });
 });

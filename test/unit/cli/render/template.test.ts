@@ -5,9 +5,15 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, test } from 'vitest';
 import { parse } from 'yaml';
-import { parseTemplate, toTemplateServers } from '../../../../src/cli/commands/render/template.js';
+import { parseTemplate } from '../../../../src/cli/commands/render/template.js';
+import {
+  listServers,
+  toTemplateServers,
+} from '../../../../src/cli/commands/render/template-servers.js';
+import { explainUrlParts } from '../../../../src/cli/explain-url-parts.js';
 import { decodeInstance } from '../../../../src/common/codec/instance.js';
 import type { Instance } from '../../../../src/common/model/instance.js';
+import type { VersionPolicy } from '../../../../src/common/model/split.js';
 import { instance, instanceNode } from '../../../support/builders/instance.js';
 
 const RESOLUTIONS = new Map([
@@ -16,10 +22,9 @@ const RESOLUTIONS = new Map([
 ]);
 
 function render(text: string, lists: Readonly<Record<string, readonly Instance[]>>): string {
-  const servers = Object.entries(lists).map(
-    ([name, list]) => [name, toTemplateServers(list, undefined, RESOLUTIONS)] as const,
+  return parseTemplate(text).render(
+    (section) => listServers(section, { instances: lists[section.service]! }, RESOLUTIONS).servers,
   );
-  return parseTemplate(text).render(new Map(servers));
 }
 
 const instanceOnPort = (port: number, overrides: Partial<Instance> = {}): Instance =>
@@ -54,6 +59,51 @@ describe('template rendering', () => {
     expect(render(text, { web })).toBe('yes! 9 ;old  ;');
   });
 
+  it('a tag without a value is present, and renders as empty text', () => {
+    const text =
+      '{{#service web}}{{port}}{{#tags.canary}}+{{tags.canary}}{{/tags.canary}}{{^tags.canary}}-{{/tags.canary}} {{/service web}}';
+    const web = [instanceOnPort(1, { tags: { canary: '' } }), instanceOnPort(2)];
+    expect(render(text, { web })).toBe('1+ 2- ');
+  });
+
+  it('a tag may have dots in its name', () => {
+    const web = [instanceOnPort(1, { tags: { 'a.b/c': 'x', 'a/b/c': 'y' } })];
+    expect(render('{{#service web}}{{tags.a.b/c}}{{tags.a/b/c}}{{/service web}}', { web })).toBe(
+      'xy',
+    );
+  });
+
+  it('a server does not inherit a tag from the server of an enclosing section', () => {
+    const text = '{{#service a}}{{tags.t}}{{#service b}}[{{tags.t}}]{{/service b}}{{/service a}}';
+    const a = [instanceOnPort(1, { tags: { t: 'x' } })];
+    expect(render(text, { a, b: [instanceOnPort(2)] })).toBe('x[]');
+  });
+
+  it('only the instance with the primary role is primary, whichever have the tag', () => {
+    const db = (['superseded', 'current', 'standby'] as const).map((primary, i) =>
+      instanceOnPort(i + 1, { tags: { role: 'primary' }, annotations: { primary } }),
+    );
+    expect(render('{{#service db}}{{#primary}}{{port}}{{/primary}}{{/service db}}', { db })).toBe(
+      '2',
+    );
+  });
+
+  it.each(['\r\n', '\r'])(
+    'a template with the line end %j renders like one with Unix line ends',
+    (end) => {
+      const text = 'a\n{{#service web}}\n{{port}}\n{{/service web}}\n'.replaceAll('\n', end);
+      expect(render(text, { web: [instanceOnPort(1)] })).toBe('a\n1\n');
+    },
+  );
+
+  it('sections may be nested 32 deep, and no deeper', () => {
+    const nest = (depth: number) =>
+      `{{#service web}}${'{{#id}}'.repeat(depth - 1)}x${'{{/id}}'.repeat(depth - 1)}{{/service web}}`;
+    expect(render(nest(32), { web: [instanceOnPort(1)] })).toBe('x');
+    for (const depth of [33, 10_000])
+      expect(() => parseTemplate(nest(depth))).toThrow('nested more than 32 deep');
+  });
+
   it.each([
     '{{#service web}}\n{{adress}}{{/service web}}',
     '{{#service web}}{{/service web}}\n\n{{port}}',
@@ -75,6 +125,96 @@ test('instance fields are sanitized so that they cannot inject lines or directiv
   for (const word of render(text, { web }).split(' ')) expect(word).toMatch(/^[\w.]+$/);
   const raw = '{{#service web}}{{{tags.t}}}{{/service web}}';
   expect(render(raw, { web })).toBe(hostile);
+});
+
+describe('TLS and base paths', () => {
+  const plain = instanceOnPort(1);
+  const secure = instanceOnPort(2, { protocol: 'https' });
+  const shop = instanceOnPort(3, { basePath: '/shop' });
+  const both = instanceOnPort(4, { protocol: 'grpcs', basePath: 'shop/' });
+  const all = [both, shop, secure, plain];
+
+  function list(name: string, body: string, instances: Instance[], versions?: VersionPolicy) {
+    let result = { ports: [] as number[], warnings: [] as readonly string[] };
+    parseTemplate(`{{#service ${name}}}${body}{{/service ${name}}}`).render((section) => {
+      const { servers, warnings } = listServers(section, { instances, versions });
+      result = { ports: servers.map(({ port }) => port), warnings };
+      return servers;
+    });
+    return result;
+  }
+
+  it.each([
+    ['http://web', '{{ipPort}}', [1]],
+    ['https://web/', '{{ipPort}}', [2]],
+    ['http://web/shop', '{{ipPort}}', [3]],
+    ['https://web/shop', '{{url}}', [4]],
+    ['web', '{{ipPort}}', [1]],
+    ['web', '{{port}}{{#tls}} ssl{{/tls}}', [2, 1]],
+    ['web', '{{hostPort}}{{basePath}}', [3, 1]],
+    ['web', '{{protocol}}{{hostPort}}{{basePath}}', [4, 3, 2, 1]],
+    ['web', '{{url}}{{port}}', [4, 3, 2, 1]],
+    ['web', '{{ip}}:{{ports.metrics}}', [4, 3, 2, 1]],
+  ])('the section %s with %s lists %j, and names the others', (name, body, ports) => {
+    const skipped = all.filter(({ port }) => !ports.includes(port));
+    const warnings = skipped.map(({ id }) => expect.stringContaining(`web/${id} is skipped`));
+    expect(list(name, body, all)).toEqual({ ports, warnings });
+  });
+
+  it('a warning names the difference, and the section that would list the instance', () => {
+    expect(list('http://web', '{{ipPort}}', [both]).warnings).toMatchInlineSnapshot(`
+      [
+        "web/i4 is skipped: it uses TLS and has the base path /shop, so it needs a section {{#service https://web/shop}}",
+        "no instance of http://web is left: files are written without it",
+      ]
+    `);
+  });
+
+  it('without a plain instance, a section without a URL lists those like the oldest, and warns', () => {
+    expect(list('web', '{{ipPort}}', [secure, shop])).toMatchInlineSnapshot(`
+      {
+        "ports": [
+          2,
+        ],
+        "warnings": [
+          "web/i3 is skipped: it does not use TLS and has the base path /shop, so it needs a section {{#service http://web/shop}}",
+          "every server of web uses TLS, which the template does not render: configure the proxy for that, and name the section {{#service https://web}}",
+        ],
+      }
+    `);
+  });
+
+  it('a plain canary does not displace the version that the proxy is configured for', () => {
+    const split = { tag: 'version', value: '8', oldValues: [''], weight: 5, seed: 's' };
+    const canary = { ...plain, tags: { version: '8' } };
+    expect(list('web', '{{ipPort}}', [canary, secure], { split }).ports).toEqual([2]);
+  });
+
+  it('instances that share a port under different base paths stay separate servers', () => {
+    expect(list('web', '{{url}}', [shop, { ...shop, id: 'b', basePath: '/pay' }]).ports).toEqual([
+      3, 3,
+    ]);
+  });
+
+  it.each(['nginx', 'haproxy', 'envoy'])(
+    'the bundled %s template lists only plain instances',
+    (name) => {
+      const file = new URL(`../../../../cluster/render/${name}.mustache`, import.meta.url);
+      const renderFile = (web: Instance[]) => render(readFileSync(file, 'utf8'), { web });
+      expect(renderFile(all)).toBe(renderFile([plain]));
+      expect(renderFile([secure, shop])).toBe(renderFile([]));
+    },
+  );
+
+  it('`why` names the instances', () => {
+    expect(explainUrlParts([...all, { ...secure, id: 'x' }])).toMatchInlineSnapshot(`
+      [
+        "web/i4 uses TLS and has the base path /shop. DNS and Consul's API cannot express that, and a proxy's template needs a section for https://web/shop.",
+        "web/i3 has the base path /shop. DNS and Consul's API cannot express that, and a proxy's template needs a section for http://web/shop.",
+        "web/i2 uses TLS, like 1 other. DNS cannot express that, and a proxy's template needs a section for https://web.",
+      ]
+    `);
+  });
 });
 
 describe('server lists for templates', () => {

@@ -25,6 +25,35 @@ test('streams share one response for each zone with instances, and one for all o
   expect(respond('a', 'c.1:2')).not.toEqual(respond('a'));
 });
 
+test('each Envoy gets its own CA file, and a cluster without TLS instances trusts no certificate', () => {
+  const getValidation = (protocol: string, ...files: (string | undefined)[]) => {
+    const instances = ['FD00:0::1', '::ffff:10.0.0.1', 'a.example'].map((address) =>
+      instance({ address, protocol }),
+    );
+    const state = { instances, settings: UNSET_SETTINGS } as unknown as ServiceState;
+    return files.map((instanceCaFile) => {
+      const { bytes } = getResource({ type: 'Cluster', name: 'web' }, state, {
+        zone: '',
+        kind: 'envoy',
+        instanceCaFile,
+      });
+      const { transportSocket } = xdsCodec('Cluster').decode(bytes).transportSocketMatches[0]!;
+      return xdsCodec('UpstreamTlsContext').decode(transportSocket!.typedConfig!.value)
+        .commonTlsContext!.validationContext;
+    });
+  };
+  const matchTypedSubjectAltNames = ['10.0.0.1', 'fd00::1'].map((exact) => ({
+    matcher: { exact },
+  }));
+  expect(getValidation('https', '/a.pem', undefined)).toMatchObject([
+    { trustedCa: { filename: '/a.pem' }, matchTypedSubjectAltNames },
+    { trustedCa: { filename: '/etc/ssl/certs/ca-certificates.crt' }, matchTypedSubjectAltNames },
+  ]);
+  expect(getValidation('http', '/a.pem')).toMatchObject([
+    { verifyCertificateHash: ['0'.repeat(64)] },
+  ]);
+});
+
 test('ports that no instance has do not each cost a pass over the instances', () => {
   const getAddress = vi.fn(() => '10.0.0.1');
   const web = Object.defineProperty(instance({ id: 'a' }), 'address', { get: getAddress });

@@ -50,7 +50,9 @@ function decodeRoute(fields: Fields, policy = '') {
 }
 
 const decodeCluster = (fields: Fields, policy = '') =>
-  xdsCodec('Cluster').decode(encodeCluster('web~a', { policy, fields }, 'grpc'));
+  xdsCodec('Cluster').decode(
+    encodeCluster('web~a', { instances: [], settings: { policy, fields } }, { kind: 'grpc' }),
+  );
 
 it.each([
   ['web', { service: 'web' }],
