@@ -23,8 +23,12 @@ const CLUSTER_VARIABLE = {
 
 /** All PromQL queries of the dashboards, with Grafana's `$variables` left unexpanded. */
 export const QUERIES = DASHBOARDS.flatMap(({ title, panels }) =>
-  panels.flatMap(({ title: panel, targets = [] }) =>
-    targets.map(({ expr }) => ({ title: `${title}: ${panel}`, expr })),
+  panels.flatMap(({ title: panel, targets = [], fieldConfig }) =>
+    targets.map(({ expr }) => ({
+      title: `${title}: ${panel}`,
+      expr,
+      noValue: fieldConfig.defaults.noValue,
+    })),
   ),
 );
 

@@ -23,9 +23,12 @@ export const departuresPanel = (panel) =>
       ],
       ['rollcall:service_suspect{cluster=~"$cluster"}', '{{service}} SUSPECT'],
     ],
+    noValue: 'No departures',
     bars: true,
     stacked: true,
   });
+
+export const NO_CALL_REPORTS = 'Needs callers that report their calls, with the report permission';
 
 /**
  * Panels for call error rate and latency. Each caller reports its call stats to only one member, so
@@ -37,6 +40,7 @@ export const callPanels = [
     description:
       'Fraction of the calls to a service that fail, as reported by its callers. `rollcall traffic web` breaks it down by instance.',
     queries: [['rollcall:service_failing{cluster=~"$cluster"} > 0', '{{service}}']],
+    noValue: 'No failures, or no caller reports its calls',
     unit: 'percentunit',
     levels: thresholds(['green'], ['red', 0.05]),
   }),
@@ -45,6 +49,7 @@ export const callPanels = [
     description: 'By service, as reported by its callers.',
     queries: [['rollcall:service_p99_seconds{cluster=~"$cluster"}', '{{service}}']],
     unit: 's',
+    noValue: NO_CALL_REPORTS,
   }),
 ];
 
@@ -53,5 +58,6 @@ export const outdatedSubscribersPanel = (panel) =>
     ...panel,
     description:
       'behind: the caller cannot keep up with updates. stale: its member has lost contact with the quorum.',
+    noValue: 'No outdated subscribers',
     stacked: true,
   });

@@ -47,6 +47,7 @@ export const DAILY_DASHBOARD = {
     }),
     graph({
       title: '1. Services that are degraded or down',
+      noValue: 'No degraded services',
       description: 'With the reason, as `rollcall status` and the web UI show it.',
       queries: [
         [
@@ -94,6 +95,7 @@ export const DAILY_DASHBOARD = {
     ...callPanels,
     graph({
       title: 'Rollouts in progress',
+      noValue: 'No rollouts',
       description: 'A held rollout needs attention. `rollcall status` gives the reason.',
       queries: [['rollcall:rollout{cluster=~"$cluster"}', '{{service}} {{version}}: {{phase}}']],
       stacked: true,

@@ -6,6 +6,9 @@ const rate = createRateQueryBuilder(MACHINE_SELECTOR);
 const PHYSICAL_FILESYSTEMS = ', fstype!~"tmpfs|ramfs|overlay|squashfs"';
 const PHYSICAL_INTERFACES = ', device!~"lo|veth.*|br.*"';
 
+const hostGraph = (panel) =>
+  graph({ ...panel, noValue: 'Needs a scrape job for the node exporter' });
+
 export const MACHINE_DASHBOARD = {
   uid: 'rollcall-machine',
   title: 'Rollcall: host machine',
@@ -14,7 +17,7 @@ export const MACHINE_DASHBOARD = {
     { name: 'machine', label: 'Machine', query: 'label_values(node_uname_info, instance)' },
   ],
   panels: [
-    graph({
+    hostGraph({
       title: 'CPU usage',
       description:
         'Fraction of all cores, by mode. steal: used by other virtual machines on the same host. iowait: waiting for disk I/O.',
@@ -27,7 +30,7 @@ export const MACHINE_DASHBOARD = {
       unit: 'percentunit',
       stacked: true,
     }),
-    graph({
+    hostGraph({
       title: 'Load average',
       description:
         'Running or waiting threads. A value above the number of cores means that threads are queuing.',
@@ -39,7 +42,7 @@ export const MACHINE_DASHBOARD = {
         ],
       ],
     }),
-    graph({
+    hostGraph({
       title: 'Available memory',
       description: 'Near 0, the kernel starts to kill processes (OOM killer).',
       queries: [
@@ -52,7 +55,7 @@ export const MACHINE_DASHBOARD = {
       max: 1,
       levels: thresholds(['red'], ['green', 0.1]),
     }),
-    graph({
+    hostGraph({
       title: 'Free disk space',
       description: 'A member stops when its disk is full.',
       queries: [
@@ -65,7 +68,7 @@ export const MACHINE_DASHBOARD = {
       max: 1,
       levels: thresholds(['red'], ['green', 0.1]),
     }),
-    graph({
+    hostGraph({
       title: 'Disk write latency',
       description: 'A member writes each change to disk before the change is committed.',
       queries: [
@@ -76,14 +79,14 @@ export const MACHINE_DASHBOARD = {
       ],
       unit: 's',
     }),
-    graph({
+    hostGraph({
       title: 'Disk utilization',
       description: 'Fraction of the time during which I/O was in progress.',
       queries: [[rate('node_disk_io_time_seconds_total'), '{{instance}} {{device}}']],
       unit: 'percentunit',
       max: 1,
     }),
-    graph({
+    hostGraph({
       title: 'Network throughput',
       description: 'Bytes per second.',
       queries: [
@@ -98,7 +101,7 @@ export const MACHINE_DASHBOARD = {
       ],
       unit: 'Bps',
     }),
-    graph({
+    hostGraph({
       title: 'Packet drops and errors',
       description:
         'A sustained value above 0 indicates a faulty cable or network card, or a congested network.',
@@ -114,7 +117,7 @@ export const MACHINE_DASHBOARD = {
         [rate('node_netstat_Tcp_RetransSegs'), '{{instance}} retransmitted'],
       ],
     }),
-    graph({
+    hostGraph({
       title: 'Clock offset',
       description:
         'Offset from the time server. Consensus does not need accurate clocks, but logs, certificates and tokens do.',
@@ -122,7 +125,7 @@ export const MACHINE_DASHBOARD = {
       unit: 's',
       min: undefined,
     }),
-    graph({
+    hostGraph({
       title: 'Open file descriptors, system-wide',
       description: 'As a fraction of the system limit.',
       queries: [

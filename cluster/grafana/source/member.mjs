@@ -53,6 +53,7 @@ export const MEMBER_DASHBOARD = {
     }),
     graph({
       title: 'Failed requests',
+      noValue: 'No failed requests',
       description: 'By error code; see docs/reference/errors.md.',
       queries: [
         [`sum by (code) (${rate('rollcall_requests_total', ', code!="OK"')}) > 0`, '{{code}}'],

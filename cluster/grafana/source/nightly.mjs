@@ -3,9 +3,15 @@
  * operator.
  */
 
-import { callPanels, departuresPanel, outdatedSubscribersPanel } from './catalog-panels.mjs';
+import {
+  callPanels,
+  departuresPanel,
+  NO_CALL_REPORTS,
+  outdatedSubscribersPanel,
+} from './catalog-panels.mjs';
 import { graph, heading, statPanel, table, text, thresholds } from './panels.mjs';
 
+const FAILED_CALLS = 'rollcall_service_calls_total{cluster=~"$cluster", result!="ok"}';
 const FAILED_REQUESTS = 'rollcall_client_requests_total{result="error"}';
 
 const COMMON_CAUSE_HELP = `\`rollcall events --since 15m\` groups instances that left together into one row, and shows what they
@@ -34,14 +40,25 @@ export const ON_CALL_DASHBOARD = {
       description:
         'Each alert has a section in docs/operations/runbook.md. pending: the condition holds, but not yet long enough to fire.',
       queries: [['ALERTS{alertname=~"Rollcall.*", severity!="watchdog"}', '']],
+      noValue: 'No alerts, or rollcall.rules.yaml is not loaded',
       hidesValue: true,
       width: 24,
       height: 6,
     }),
-    heading('1. Which callers are failing?'),
+    heading('1. Which calls are failing?'),
+    graph({
+      title: 'Failed calls, by service',
+      description:
+        'Per second, as reported by callers to the members. `rollcall traffic web` breaks it down by instance.',
+      queries: [[`sum by (service) (rate(${FAILED_CALLS}[$__rate_interval]))`, '{{service}}']],
+      unit: 'reqps',
+      noValue: NO_CALL_REPORTS,
+    }),
+    ...callPanels,
     graph({
       title: 'Failed requests, by caller and service',
       description: 'Per second, as reported by callers that use `rollcall/metrics`.',
+      noValue: 'No failures, or no scrape job for callers that use rollcall/metrics',
       queries: [
         [
           `sum by (instance, service) (rate(${FAILED_REQUESTS}[$__rate_interval])) > 0`,
@@ -59,7 +76,6 @@ export const ON_CALL_DASHBOARD = {
         ],
       ],
     }),
-    ...callPanels,
     heading('2. What happens if another member fails?'),
     statPanel({
       title: 'If one more member fails',
@@ -91,6 +107,7 @@ export const ON_CALL_DASHBOARD = {
         ],
       ],
       min: undefined,
+      noValue: 'No change',
     }),
     graph({
       title: 'Elections and running versions',

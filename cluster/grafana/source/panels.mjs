@@ -22,7 +22,10 @@ export function thresholds(...levels) {
   return { mode: 'absolute', steps };
 }
 
-/** Builds a panel that shows Prometheus data. `queries` is a list of [PromQL, legend] pairs. */
+/**
+ * Builds a panel that shows Prometheus data. `queries` is a list of [PromQL, legend] pairs. An
+ * empty panel displays `noValue`, which says what that means or what the panel needs.
+ */
 function createQueryPanel(
   type,
   { title, description, queries, unit = 'short', levels = NO_THRESHOLDS, ...rest },
@@ -32,7 +35,7 @@ function createQueryPanel(
     return { datasource: DATASOURCE, refId, expr, legendFormat, ...rest.target };
   });
   const { width = 12, height = 8, options = {}, custom = {}, min, max, mappings = [] } = rest;
-  const defaults = { unit, thresholds: levels, mappings, custom, min, max };
+  const defaults = { unit, thresholds: levels, mappings, custom, min, max, noValue: rest.noValue };
   return {
     type,
     title,

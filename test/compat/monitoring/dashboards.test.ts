@@ -48,6 +48,7 @@ const OUTAGE_PANELS = [
   'Rollcall: daily overview: 2. Departed instances by reason',
   'Rollcall: daily overview: 3. Failure tolerance',
   'Rollcall: on-call: Active alerts',
+  'Rollcall: on-call: Failed calls, by service',
   'Rollcall: on-call: Failed requests, by caller and service',
   'Rollcall: on-call: If one more member fails',
   'Rollcall: on-call: Reachable members',
@@ -181,6 +182,16 @@ function findUnchangedPanels(panels: readonly PanelResult[]): readonly string[] 
   const titles = new Set(changedPanels.map(({ title }) => title));
   return OUTAGE_PANELS.filter((title) => !titles.has(title));
 }
+
+test('the first on-call graph needs only the members, and any other panel says what it needs', () => {
+  const needsOtherTarget = ({ expr }: { expr: string }) => /\b(node|rollcall_client)_/.test(expr);
+  const [, firstGraph] = QUERIES.filter(({ title }) => title.startsWith('Rollcall: on-call'));
+  expect(needsOtherTarget(firstGraph!)).toBe(false);
+  const mayBeEmpty = QUERIES.filter(
+    (query) => needsOtherTarget(query) || NORMALLY_EMPTY_PANELS.includes(query.title),
+  );
+  expect(mayBeEmpty.filter(({ noValue }) => noValue === undefined)).toEqual([]);
+});
 
 test('every dashboard panel has data, and the outage panels reflect the loss of instances and the leader', async (context) => {
   skipIfMissing(context, missingMonitoringTools());
