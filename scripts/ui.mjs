@@ -4,7 +4,7 @@
  * is split into separate chunks.
  */
 import { createHash } from 'node:crypto';
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { computeDocumentsFingerprint, documentsStampFile, root } from './staleness.mjs';
@@ -18,7 +18,14 @@ const ASSETS = join(UI_OUT_DIR, 'assets');
  * Third-party packages bundled into the web UI. Their licenses require that the license text ships
  * with their code.
  */
-const BUNDLED_PACKAGES = ['preact', '@preact/signals', '@preact/signals-core', 'diff', 'uplot'];
+const BUNDLED_PACKAGES = [
+  'preact',
+  '@preact/signals',
+  '@preact/signals-core',
+  'diff',
+  'jsonc-parser',
+  'uplot',
+];
 
 export async function bundleWebUi() {
   const fingerprint = computeDocumentsFingerprint();
@@ -93,7 +100,9 @@ function writeHashed(name, text) {
 
 function collectLicenses() {
   return BUNDLED_PACKAGES.map((name) => {
-    const text = readFileSync(join(root, 'node_modules', name, 'LICENSE'), 'utf8');
+    const dir = join(root, 'node_modules', name);
+    const file = readdirSync(dir).find((entry) => entry.startsWith('LICENSE'));
+    const text = readFileSync(join(dir, file), 'utf8');
     return `${name}\n\n${text.trim()}\n`;
   }).join('\n');
 }

@@ -2,13 +2,15 @@
  * The web UI's application shell. Around every view it shows the navigation, whether the data is
  * current, and any errors that block actions.
  */
-import { useLayoutEffect } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { ActiveConfirmDialog } from './components/confirm-dialog.js';
 import { lazy } from './components/lazy.js';
 import { ToastList } from './components/toasts.js';
-import { isSignInRequested } from './data/sign-in.js';
-import { canAct, frame, isLive, viewError } from './data/view-feed.js';
+import { identityChanges } from './data/identity.js';
+import { isSignInRequested, showsSignIn } from './data/sign-in.js';
+import { canAct, frame, isLive } from './data/view-feed.js';
 import { ErrorBanners } from './layout/error-banners.js';
+import { pageTitleOverride } from './layout/page-title.js';
 import { SignIn } from './layout/sign-in.js';
 import { Tabs, TopBar } from './layout/top-bar.js';
 import { EventsPage } from './pages/events-page.js';
@@ -41,19 +43,20 @@ export function App() {
   const { page, names } = currentRoute.value;
   const routePath = [page, ...names].join('/');
   const cluster = frame.value?.cluster;
+  const customTitle = pageTitleOverride.value;
   const issueTotal = issueCount.value;
   // Update the tab title together with the page. `useEffect` would wait for an animation frame,
   // which is late on a busy machine.
   useLayoutEffect(() => {
-    const pageTitle = names.at(-1) ?? PAGE_TITLES[page];
+    const pageTitle = customTitle || (names.at(-1) ?? PAGE_TITLES[page]);
     const issueCountPrefix = issueTotal > 0 ? `(${issueTotal}) ` : '';
     document.title =
       issueCountPrefix + [pageTitle, cluster, 'Rollcall'].filter(Boolean).join(' · ');
     showIcon(issueTotal > 0);
-  }, [routePath, cluster, issueTotal]);
+  }, [routePath, customTitle, cluster, issueTotal]);
   // Scroll to the top when the route changes, but not when the current view updates.
   useLayoutEffect(() => scrollTo(0, 0), [routePath]);
-  const showsSignIn = isSignInRequested.value || viewError.value?.code === 'UNAUTHENTICATED';
+  useFocusOnNavigation(routePath);
   // Without a leader, the member serves its last known state, which may be stale.
   const isStale = frame.value !== undefined && !(isLive.value && frame.value.leaderlessSince === 0);
   const staleClass = isStale ? (isLive.value ? 'old connected' : 'old') : '';
@@ -65,16 +68,33 @@ export function App() {
       <TopBar />
       <ErrorBanners />
       <main id="main" tabIndex={-1} class={staleClass} data-can-act={canAct.value}>
-        {showsSignIn ? <SignIn /> : <Contents />}
+        {showsSignIn.value ? <SignIn /> : <Contents key={identityChanges.value} />}
       </main>
       <footer>
-        Rollcall {frame.value?.version} · <a href={buildHref('docs')}>Documentation</a>
+        Rollcall {frame.value?.version} ·{' '}
+        <a href={buildHref('docs')} onClick={closeSignIn}>
+          Documentation
+        </a>
       </footer>
       <Tabs isBottom />
       <ToastList />
       <ActiveConfirmDialog />
     </>
   );
+}
+
+function closeSignIn(): void {
+  isSignInRequested.value = false;
+}
+
+/** Moves the focus to a new page, as a page load would, unless the user is typing. */
+function useFocusOnNavigation(routePath: string): void {
+  const previousPath = useRef(routePath);
+  useLayoutEffect(() => {
+    if (previousPath.current !== routePath && !document.activeElement?.matches('input, textarea'))
+      document.getElementById('main')!.focus({ preventScroll: true });
+    previousPath.current = routePath;
+  }, [routePath]);
 }
 
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!;

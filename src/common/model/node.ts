@@ -187,3 +187,8 @@ export interface NameChunk {
 
 /** The empty list of child names. */
 export const NO_NAMES: NameList = { size: 0, bytes: 0, parts: [] };
+
+/** Returns whether the entry grants all permissions to everyone. */
+export function isOpenAclEntry({ scheme, id, permissions }: AclEntry): boolean {
+  return scheme === 'world' && id === 'anyone' && permissions === PERMISSIONS_ALL;
+}

@@ -49,6 +49,11 @@ export function lastPathSegment(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
 
+/** Returns the segments of a path. The root has none. */
+export function splitPath(path: string): string[] {
+  return path.split('/').filter((name) => name !== '');
+}
+
 export function childPath(parent: string, name: string): string {
   return parent === ROOT ? `/${name}` : `${parent}/${name}`;
 }

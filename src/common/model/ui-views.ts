@@ -38,6 +38,8 @@ export interface ViewMetadata {
    * The viewer's identity, such as "token:ann". Empty if the viewer did not have to authenticate.
    */
   readonly actor: string;
+  /** The viewer's roles in the namespace. Empty unless access control is enforced. */
+  readonly roles: readonly string[];
   /** The viewer's permissions on the resources in this view. */
   readonly may: {
     /** Whether the viewer may drain and deregister instances and revoke sessions. */
@@ -373,14 +375,35 @@ export interface ValueVersion {
   readonly actor: string;
   readonly reason: string;
   readonly bytes: number;
+  /** Set if an ACL restricted the node while it had this value. */
+  readonly hasAcl?: true;
+  /** Set if the node was deleted while it had this value. */
+  readonly deletion?: { readonly time: number; readonly actor: string; readonly reason: string };
+}
+
+/** What a recursive delete would remove. */
+export interface SubtreeSummary {
+  /** The number of nodes, including the topmost. */
+  readonly nodes: number;
+  readonly children: number;
+  /** The names of the first ten children. */
+  readonly firstNames: readonly string[];
+  /** The number of nodes whose value is not empty. */
+  readonly values: number;
+  /** Whether the value history has room for all of these values. */
+  readonly isRestorable: boolean;
+  /** The revision of the last change in the subtree, on which a delete is conditional. */
+  readonly revision: number;
 }
 
 /**
  * The tree browser view. Query parameters: `path`; `find`, a substring of a name or of a value
- * below `path`; and `after`, the last path of the previous page.
+ * below `path`; `after`, the `next` of the previous page; and `subtree=true`.
  */
 export interface TreeView extends WithViewMetadata {
   readonly path: string;
+  /** Whether the viewer may read the node's value, or could if it existed. */
+  readonly mayRead: boolean;
   /**
    * The node's current value. Undefined if the node does not exist or is hidden from the viewer.
    */
@@ -391,18 +414,26 @@ export interface TreeView extends WithViewMetadata {
      * KiB. The API returns the raw bytes.
      */
     readonly text?: string;
-    readonly mayRead: boolean;
+    /** The number of all children, whichever are listed. */
+    readonly children: number;
+    /** Whether the value history has room for the value. */
+    readonly isRestorable: boolean;
     readonly mayWrite: boolean;
   };
-  /** The value history, newest first. The first entry is the current value. */
+  /** The value history, newest first. It begins with the current value, if the node exists. */
   readonly history: readonly ValueVersion[];
-  /** Up to 200 child names, or full paths of the matches if `find` is set. */
+  /** Up to 200 children, or the matches in the subtree if `find` is set. */
   readonly children: readonly {
     readonly path: string;
     readonly children: number;
     readonly bytes: number;
   }[];
-  readonly hasMore: boolean;
+  /** The cursor of the next page. Absent on the last. */
+  readonly next?: string;
+  /** The paths below `path` that the viewer's roles may read, if they may not read `path`. */
+  readonly grantedPaths: readonly string[];
+  /** Present if the query has `subtree=true`. */
+  readonly subtree?: SubtreeSummary;
 }
 
 /**
@@ -430,6 +461,8 @@ export interface MemberRow {
   readonly isAbsent: boolean;
   /** Set if the member has been absent so briefly that an operator should only wait. */
   readonly mayBeRestarting?: true;
+  /** Set if the member's last report may predate an election, so that it proves no fault. */
+  readonly isUnconfirmed?: true;
   readonly issue: string;
   readonly version: string;
   /** The number of changes that the member has not applied yet. Undefined if unknown. */
@@ -442,7 +475,7 @@ export interface ClusterView extends WithViewMetadata {
   readonly failureTolerance: string;
   /** Which tokens expire soon, and what to do. Absent if the viewer may see none. */
   readonly tokenWarning?: string;
-  /** Up to 200 sessions, oldest first. */
+  /** Up to 200 sessions of the namespace, oldest first, from the query parameter `after` on. */
   readonly sessions: readonly {
     readonly id: number;
     /** The session id as the CLI formats it, such as 0x14c. */
@@ -456,13 +489,13 @@ export interface ClusterView extends WithViewMetadata {
     /** True if the client closed its connection, so that the session expires soon. */
     readonly isDetached: boolean;
   }[];
-  readonly totalSessions: number;
+  readonly hasMoreSessions: boolean;
   /**
    * A sentence that says why the sessions are hidden from the viewer. Empty if they are visible.
    */
   readonly accessNotice: string;
-  readonly nodes: number;
-  readonly watches: number;
+  /** The counts of all namespaces. Present only in the default namespace. */
+  readonly totals?: { readonly sessions: number; readonly nodes: number; readonly watches: number };
 }
 
 /**
@@ -490,6 +523,8 @@ export interface Views {
   readonly events: EventsView;
   readonly cluster: ClusterView;
   readonly find: SearchView;
+  /** The documents are part of the build, so their page needs only the metadata. */
+  readonly docs: WithViewMetadata;
 }
 
 /** The links of a namespace, or those that import one service. */

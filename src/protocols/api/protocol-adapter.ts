@@ -167,6 +167,7 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
 function scopeAccess(access: AccessChecker, root: string): AccessChecker {
   return {
     hasNoRole: (identities) => access.hasNoRole(identities),
+    listGrants: (identities) => access.listGrants(identities, root),
     whenRulesCurrent: (recheck) => access.whenRulesCurrent(recheck),
     isOperator: (identities) => access.isOperator(identities),
     expiringTokens: (identities, _, now) => access.expiringTokens(identities, root, now),

@@ -8,6 +8,7 @@
 
 import type { DrainWaits } from '../../common/catalog/drain-wait.js';
 import type { PollInterval } from '../../common/codec/poll-interval.js';
+import type { Grant } from '../../common/codec/rbac-grant.js';
 import type { Cancel } from '../../common/lib/environment.js';
 import type {
   AccessMode,
@@ -207,6 +208,11 @@ export interface AccessChecker {
   isReadableByAclId(identities: readonly string[], aclId: number, path: string): boolean;
   /** True if any node has an ACL other than the default one. */
   readonly hasAnyAcl: boolean;
+  /** Returns the grants of the identities in the namespace at `root`, with paths relative to it. */
+  listGrants(
+    identities: readonly string[],
+    root: string,
+  ): readonly (Grant & { readonly role: string })[];
   /** Returns true if rules are enforced and the identities have no role. */
   hasNoRole(identities: readonly string[]): boolean;
   /**

@@ -84,20 +84,10 @@ export const VALUE_HISTORY_SHORT_LIVED_MAX = 10;
  * shared counter, therefore adds little overhead.
  */
 export const VALUE_HISTORY_SHORT_LIVED_WINDOW_MS = VALUE_HISTORY_STABLE_MS;
-/**
- * Maximum size of the value history of one path, including per-value overhead: a quarter of the
- * largest node.
- */
-export const VALUE_HISTORY_PATH_BYTES_MAX = 256 * 1024;
 /** Maximum size of the value history of all paths. */
 export const VALUE_HISTORY_BYTES_MAX = 32 * 1024 * 1024;
 /** In a cluster with little memory, the value history gets only this share of the voters' capacity. */
 export const VALUE_HISTORY_SHARE = 1 / 12;
-/**
- * Maximum bytes that one change may add to the value history. Evicting small entries to make room
- * for that much takes about 10 ms.
- */
-export const VALUE_HISTORY_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
 /**
  * Measured memory overhead of each value history entry beyond its row. The same amount is charged
  * once more per path.

@@ -8,6 +8,7 @@
  * Invariant: eviction depends only on the stored rows, because a member that loaded them from a
  * checkpoint must evict the same values as all other members.
  */
+
 import type { ByteWriter } from '../../common/codec/byte-buffer.js';
 import {
   readNodeDataLength,
@@ -29,12 +30,14 @@ import { NO_INDEX, type Revision } from '../../common/model/id-types.js';
 import { extractNamespaceRoot } from '../../common/model/namespace.js';
 import type { AclEntry } from '../../common/model/node.js';
 import { compareNames, ROOT } from '../../common/model/path.js';
+import {
+  VALUE_HISTORY_CHANGE_BYTES_MAX,
+  VALUE_HISTORY_PATH_BYTES_MAX,
+} from '../../common/model/value-history-limits.js';
 import { type DirtyTracker, TrackedRow } from './dirty-tracking.js';
 import {
   VALUE_HISTORY_BYTES_MAX,
-  VALUE_HISTORY_CHANGE_BYTES_MAX,
   VALUE_HISTORY_OVERHEAD_BYTES,
-  VALUE_HISTORY_PATH_BYTES_MAX,
   VALUE_HISTORY_PER_PATH_MAX,
   VALUE_HISTORY_SHARE,
   VALUE_HISTORY_SHORT_LIVED_MAX,

@@ -8,6 +8,7 @@ import { type Signal, signal, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { ApiError } from '../data/api-client.js';
+import { onIdentityChange } from '../data/identity.js';
 import { canAct, retryNow } from '../data/view-feed.js';
 import { Command } from './cli-command.js';
 import { type Choices, Field, Select } from './form-controls.js';
@@ -69,6 +70,8 @@ export function replaceConfirmDialog(
 function close(): void {
   activeDialog.value = undefined;
 }
+
+onIdentityChange(close);
 
 export function ActiveConfirmDialog() {
   const dialog = activeDialog.value;

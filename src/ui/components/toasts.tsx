@@ -1,5 +1,6 @@
 /** Toast notifications for completed actions, with an undo button where possible. */
 import { signal } from '@preact/signals';
+import { onIdentityChange } from '../data/identity.js';
 import { Icon } from './status-icons.js';
 
 export interface Toast {
@@ -16,6 +17,10 @@ const SHORT_TOAST_MS = 8_000;
 const VISIBLE_TOASTS_MAX = 3;
 
 const toasts = signal<readonly Toast[]>([]);
+
+onIdentityChange(() => {
+  toasts.value = [];
+});
 
 export function showToast(toast: Toast): void {
   const otherToasts = toasts.value.filter(

@@ -8,6 +8,7 @@ import {
   UI_RELAY_HEADER,
   UI_SESSION_HEADER,
 } from '../../common/model/ui-headers.js';
+import { discardUserState } from './identity.js';
 
 /**
  * The local storage entry that holds the session key. Its name includes the URL path, because a
@@ -45,7 +46,23 @@ export function storeSessionKey(key: string): void {
   } catch {
     unstoredKey = key;
   }
+  checkSession();
 }
+
+/** The key under which this tab has loaded its data. */
+let currentKey = getSessionKey();
+
+/** Discards the user's state if the session has changed. A renewal continues the session. */
+function checkSession(): void {
+  const keys = [currentKey, getSessionKey()] as const;
+  currentKey = keys[1];
+  const isRenewal = keys.every((key) => key.startsWith(OIDC_KEY_PREFIX));
+  if (keys[0] !== keys[1] && !isRenewal) discardUserState();
+}
+
+// Another tab may sign in or out, even while this page is in the back/forward cache.
+addEventListener('storage', checkSession);
+addEventListener('pageshow', checkSession);
 
 function readEntry(name: string): string {
   try {

@@ -1,9 +1,10 @@
 /** The browser's side of sign-in with OpenID Connect, and sign-out. */
-import { signal } from '@preact/signals';
-import { setInitialRoute } from '../router.js';
+import { computed, signal } from '@preact/signals';
+import { currentRoute, setInitialRoute } from '../router.js';
 import { postOidc, request } from './api-client.js';
-import { hasOidcSession, storeSessionKey } from './session-keys.js';
-import { retryNow } from './view-feed.js';
+import { onIdentityChange } from './identity.js';
+import { getSessionKey, hasOidcSession, storeSessionKey } from './session-keys.js';
+import { viewError } from './view-feed.js';
 
 /** Why the last attempt to sign in or out failed, or an empty string. */
 export const signInError = signal('');
@@ -12,6 +13,22 @@ export const signInError = signal('');
 export const isSignInRequested = signal(false);
 addEventListener('hashchange', () => {
   isSignInRequested.value = false;
+});
+
+/** Whether the sign-in form replaces the page. The documentation needs no sign-in. */
+export const showsSignIn = computed(
+  () =>
+    isSignInRequested.value ||
+    (viewError.value?.code === 'UNAUTHENTICATED' && currentRoute.value.page !== 'docs'),
+);
+
+let hadSession = getSessionKey() !== '';
+
+// After a sign-out in any tab, the form appears at once, even if the member is unreachable.
+onIdentityChange(() => {
+  const hasSession = getSessionKey() !== '';
+  isSignInRequested.value = hadSession && !hasSession;
+  hadSession = hasSession;
 });
 
 /** The `sessionStorage` entry that keeps this tab's state while it is at the provider. */
@@ -63,7 +80,6 @@ export async function signOut(): Promise<void> {
       );
   // The session is unusable without its key, even if the member or the provider is unreachable.
   storeSessionKey('');
-  retryNow();
   const warning = await pendingWarning;
   if (warning === undefined) return;
   signInError.value = `Signed out: ${warning}`;

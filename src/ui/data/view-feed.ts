@@ -9,6 +9,7 @@ import { clock, memberClock, now, setMemberTime } from '../format/time-format.js
 import { currentRoute, type Query, withQuery } from '../router.js';
 import { ApiError, request } from './api-client.js';
 import { EventReader } from './event-stream.js';
+import { discardUserState, onIdentityChange } from './identity.js';
 
 export type ViewName = keyof Views;
 export type AnyView = Views[ViewName];
@@ -109,6 +110,27 @@ export function useView<N extends ViewName>(
   };
 }
 
+function discardViews(): void {
+  lastViewBySlot.clear();
+  views.value = new Map();
+}
+
+onIdentityChange(() => {
+  discardViews();
+  frame.value = undefined;
+  viewError.value = undefined;
+  lastReceivedAt.value = 0;
+  retryAt.value = 0;
+  // This also aborts the previous user's request.
+  retryNow();
+});
+
+function storeError(error: ApiError): void {
+  if (error.code === 'UNAUTHENTICATED' && frame.peek() !== undefined) discardUserState();
+  if (error.code === 'DENIED') discardViews();
+  viewError.value = error;
+}
+
 function markReceived(): void {
   lastReceivedAt.value = now();
   isConnected.value = true;
@@ -116,6 +138,8 @@ function markReceived(): void {
 
 function storeView(viewKey: string, text: string): void {
   const view = JSON.parse(text) as AnyView;
+  const previousActor = frame.peek()?.actor;
+  if (previousActor !== undefined && previousActor !== view.frame.actor) discardUserState();
   setMemberTime(view.frame.time);
   frame.value = view.frame;
   viewError.value = undefined;
@@ -204,7 +228,7 @@ async function run(viewKey: string, isStream: boolean, signal: AbortSignal): Pro
     if (signal.aborted) return;
     if (error instanceof ApiError) {
       if (error.code === 'UNREACHABLE') isConnected.value = false;
-      else viewError.value = error;
+      else storeError(error);
     }
   }
   if (signal.aborted) return;

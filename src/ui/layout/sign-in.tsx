@@ -4,8 +4,9 @@ import { useLayoutEffect } from 'preact/hooks';
 import { Command } from '../components/cli-command.js';
 import { request } from '../data/api-client.js';
 import { storeSessionKey } from '../data/session-keys.js';
-import { isSignInRequested, signInError, startSignIn } from '../data/sign-in.js';
-import { frame, retryNow, viewError } from '../data/view-feed.js';
+import { signInError, startSignIn } from '../data/sign-in.js';
+import { frame, viewError } from '../data/view-feed.js';
+import { buildHref } from '../router.js';
 import { renderInlineCode } from './error-banners.js';
 
 export function SignIn() {
@@ -17,12 +18,9 @@ export function SignIn() {
       const response = await request('session', {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
-        body: JSON.stringify({ token: token.value.trim() }),
+        body: JSON.stringify({ token: token.value.trim().replace(/^Bearer\s+/i, '') }),
       });
       storeSessionKey((await response.json()).key);
-      viewError.value = undefined;
-      isSignInRequested.value = false;
-      retryNow();
     } catch (error) {
       signInError.value = (error as Error).message;
     }
@@ -56,6 +54,7 @@ export function SignIn() {
       <Command text="rollcall access token create ann --role operator" />
       <p class="faint">If you use the CLI, this opens the web UI without signing in:</p>
       <Command text="rollcall ui" />
+      <a href={buildHref('docs', ['operations', 'access-control'])}>About access control</a>
     </form>
   );
 }

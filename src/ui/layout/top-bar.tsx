@@ -9,7 +9,7 @@ import { Icon } from '../components/status-icons.js';
 import { formatActor } from '../data/actor-name.js';
 import { loadPreference, savePreference } from '../data/local-storage.js';
 import { getSessionKey, keyHeaders } from '../data/session-keys.js';
-import { isSignInRequested, signOut } from '../data/sign-in.js';
+import { isSignInRequested, showsSignIn, signOut } from '../data/sign-in.js';
 import { frame, isLive, lastContactTime, viewError } from '../data/view-feed.js';
 import { formatTimeOfDay, localZone, setZone, type Zone, zone } from '../format/time-format.js';
 import { buildHref, currentRoute, navigate, type Page, updateQuery } from '../router.js';
@@ -175,15 +175,17 @@ function Menu() {
 
 /** Shows the user, and the button to sign in or out. `rollcall ui` uses the CLI's credentials. */
 function Account() {
-  const { actor = '', may, isOpen } = frame.value ?? {};
+  const { actor = '', roles = [], isOpen } = frame.value ?? {};
   const errorCode = viewError.value?.code;
   // The key may have outlived its cookie. A user without a role gets no frame, and so no actor.
-  const isSignedIn = getSessionKey() !== '' && (actor !== '' || errorCode === 'DENIED');
-  const maySignIn =
-    !isOpen && errorCode !== 'UNAUTHENTICATED' && !(UI_RELAY_HEADER in keyHeaders());
-  const requestSignIn = ({ currentTarget }: Event) => {
+  const isAnonymous =
+    errorCode === 'UNAUTHENTICATED' || (frame.value !== undefined && actor === '');
+  const isSignedIn = getSessionKey() !== '' && !isAnonymous;
+  const maySignIn = !isOpen && !showsSignIn.value && !(UI_RELAY_HEADER in keyHeaders());
+  const signInOrOut = ({ currentTarget }: Event) => {
     (currentTarget as Element).closest('details')!.open = false;
-    isSignInRequested.value = true;
+    if (isSignedIn) void signOut();
+    else isSignInRequested.value = true;
   };
   if (actor === '' && !isSignedIn && !maySignIn) return null;
   return (
@@ -192,11 +194,11 @@ function Account() {
         <>
           <b>{formatActor(actor)}</b>
           <br />
-          <span class="faint">{may?.operate ? 'operator' : 'read-only'}</span>{' '}
+          <span class="faint">{roles.join(', ')}</span>{' '}
         </>
       )}
       {(isSignedIn || maySignIn) && (
-        <button type="button" onClick={isSignedIn ? signOut : requestSignIn}>
+        <button type="button" onClick={signInOrOut}>
           {isSignedIn ? 'Sign out' : 'Sign in'}
         </button>
       )}

@@ -10,12 +10,13 @@ import { Icon } from '../components/status-icons.js';
 import { Age } from '../components/time-display.js';
 import { useView } from '../data/view-feed.js';
 import { formatCount, formatInteger } from '../format/number-format.js';
+import { buildHref, currentRoute } from '../router.js';
 import { Loading } from './overview-page.js';
 
 export function ClusterPage() {
-  const { view } = useView('cluster', {});
+  const { view } = useView('cluster', { after: currentRoute.value.query.after });
   if (view === undefined) return <Loading />;
-  const { members, failureTolerance, totalSessions, nodes, watches } = view;
+  const { members, failureTolerance, totals } = view;
   const unhealthyMembers = members.filter(({ isHealthy }) => !isHealthy);
   return (
     <>
@@ -25,13 +26,14 @@ export function ClusterPage() {
           <Icon name={unhealthyMembers.length > 0 ? 'risk' : 'healthy'} /> {failureTolerance}
         </p>
       </div>
-      {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
       <ul class="members">
         {members.map((member) => (
           <MemberCard key={member.name} member={member} />
         ))}
       </ul>
-      {unhealthyMembers.some((member) => !member.mayBeRestarting) && <RecoveryHelp view={view} />}
+      {unhealthyMembers.some((member) => !member.mayBeRestarting && !member.isUnconfirmed) && (
+        <RecoveryHelp view={view} />
+      )}
       {view.regions && <RegionsCard regions={view.regions} />}
       {view.tokenWarning !== undefined && (
         <section class="card help">
@@ -39,14 +41,16 @@ export function ClusterPage() {
           <p>{view.tokenWarning}</p>
         </section>
       )}
-      <dl class="numbers">
-        <Stat
-          name={totalSessions === 1 ? 'session' : 'sessions'}
-          value={formatInteger(totalSessions)}
-        />
-        <Stat name="nodes" value={formatInteger(nodes)} />
-        <Stat name="watches on this member" value={formatInteger(watches)} />
-      </dl>
+      {totals && (
+        <dl class="numbers">
+          <Stat
+            name={totals.sessions === 1 ? 'session' : 'sessions'}
+            value={formatInteger(totals.sessions)}
+          />
+          <Stat name="nodes" value={formatInteger(totals.nodes)} />
+          <Stat name="watches on this member" value={formatInteger(totals.watches)} />
+        </dl>
+      )}
       <Sessions view={view} />
     </>
   );
@@ -122,9 +126,11 @@ function MemberCard({ member }: { readonly member: MemberRow }) {
 }
 
 function Sessions({ view }: { readonly view: ClusterView }) {
-  const { sessions, totalSessions, frame } = view;
-  if (sessions === undefined) return null;
-  if (sessions.length === 0) return <p class="faint">There are no sessions.</p>;
+  const { sessions, hasMoreSessions, accessNotice, frame } = view;
+  const isFirstPage = !currentRoute.value.query.after;
+  if (accessNotice !== '') return <p class="faint">{accessNotice}</p>;
+  if (sessions.length === 0 && isFirstPage)
+    return <p class="faint">There are no sessions in the namespace {frame.namespace}.</p>;
   return (
     <section>
       <h2>Sessions</h2>
@@ -169,10 +175,15 @@ function Sessions({ view }: { readonly view: ClusterView }) {
           ))}
         </tbody>
       </table>
-      {totalSessions > sessions.length && (
+      {(hasMoreSessions || !isFirstPage) && (
         <p class="pages">
-          {formatInteger(sessions.length)} of {formatInteger(totalSessions)}.{' '}
-          <code>rollcall sessions</code> lists all of them.
+          {!isFirstPage && <a href={buildHref('cluster')}>First page</a>}
+          {hasMoreSessions && (
+            <>
+              <span>There are more sessions.</span>
+              <a href={buildHref('cluster', [], { after: String(sessions.at(-1)!.id) })}>Next</a>
+            </>
+          )}
         </p>
       )}
     </section>

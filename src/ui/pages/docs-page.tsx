@@ -1,6 +1,8 @@
 /** The Documentation page: a table of contents, and the documents that the build has rendered. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { lazy } from '../components/lazy.js';
+import { useView } from '../data/view-feed.js';
+import { usePageTitle } from '../layout/page-title.js';
 import { buildHref, currentRoute, routeToHref } from '../router.js';
 import { DOCUMENTS } from './documents.js';
 import './docs-page.css';
@@ -19,6 +21,9 @@ const ARTICLES = new Map(
 
 export function DocsPage() {
   const name = currentRoute.value.names.join('/');
+  // The top bar needs the metadata of a view.
+  useView('docs', {});
+  usePageTitle(DOCUMENTS.find((entry) => entry.name === name)?.title);
   const LazyArticle = ARTICLES.get(name);
   if (LazyArticle !== undefined)
     return (
@@ -29,6 +34,12 @@ export function DocsPage() {
         <LazyArticle />
       </>
     );
+  return <TableOfContents name={name} />;
+}
+
+/** `name` is that of the unknown page that the route asks for, or empty. */
+function TableOfContents({ name }: { readonly name: string }) {
+  useReadingPosition();
   return (
     <>
       <h1>Documentation</h1>
@@ -54,17 +65,38 @@ export function DocsPage() {
 /** `html` is part of the build, and contains no data of the cluster. */
 function Article({ html }: { readonly html: string }) {
   const ref = useRef<HTMLElement>(null);
-  const { section } = currentRoute.value.query;
   useLayoutEffect(() => {
     ref.current!.innerHTML = html;
     // Links keep the current namespace.
     for (const link of ref.current!.querySelectorAll<HTMLAnchorElement>('a[href^="#"]'))
       link.href = routeToHref(link.hash.slice(1));
   }, [html]);
-  // The microtask runs after the application shell has scrolled a new route to the top.
-  useLayoutEffect(
-    () => queueMicrotask(() => document.getElementById(`section-${section}`)?.scrollIntoView()),
-    [section],
-  );
+  useReadingPosition();
   return <article ref={ref} class="document" />;
+}
+
+/** The scroll position of each entry of the browser's history, by the ID in its state. */
+const positions = new Map<number, number>();
+
+/**
+ * Scrolls to where the user left this history entry, or else to the route's section. The browser
+ * cannot, because it restores the position before the document is rendered.
+ */
+function useReadingPosition(): void {
+  const route = currentRoute.value;
+  useLayoutEffect(() => {
+    const entryId: number = history.state?.entryId ?? Math.random();
+    history.replaceState({ entryId }, '');
+    const position = positions.get(entryId);
+    // The microtask runs after the application shell has scrolled a new route to the top.
+    queueMicrotask(() => {
+      if (position !== undefined) scrollTo(0, position);
+      else document.getElementById(`section-${route.query.section}`)?.scrollIntoView();
+    });
+    const savePosition = () => {
+      if (history.state?.entryId === entryId) positions.set(entryId, scrollY);
+    };
+    addEventListener('scroll', savePosition);
+    return () => removeEventListener('scroll', savePosition);
+  }, [route]);
 }

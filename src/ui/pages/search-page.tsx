@@ -3,6 +3,7 @@
  * sees when it left and why.
  */
 import { formatHostPort } from '../../common/lib/net/address.js';
+import { splitPath } from '../../common/model/path.js';
 import type { SearchView } from '../../common/model/ui-views.js';
 import { Command, formatCommand } from '../components/cli-command.js';
 import { EventList } from '../components/event-list.js';
@@ -12,7 +13,6 @@ import { Age, Moment } from '../components/time-display.js';
 import { useView } from '../data/view-feed.js';
 import { buildHref, currentRoute } from '../router.js';
 import { Loading } from './overview-page.js';
-import { splitPath } from './tree/node-actions.js';
 
 export function SearchPage() {
   const { text = '' } = currentRoute.value.query;

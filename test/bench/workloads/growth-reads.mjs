@@ -45,6 +45,7 @@ const VIEW_CASES = {
   tree: ['', 'path=/services&find=UNIQUE'],
   events: [''],
   cluster: [''],
+  docs: [''],
   find: ['text=absent-UNIQUE'],
 };
 

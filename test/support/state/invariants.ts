@@ -18,6 +18,7 @@ import {
 } from '../../../src/common/model/namespace.js';
 import { NULL_DATA } from '../../../src/common/model/node.js';
 import { isWithin, lastPathSegment } from '../../../src/common/model/path.js';
+import { VALUE_HISTORY_PATH_BYTES_MAX } from '../../../src/common/model/value-history-limits.js';
 import { type AccessList, measureAcl, OPEN_ACCESS } from '../../../src/server/state/acl.js';
 import { decideClaims } from '../../../src/server/state/annotations/primary.js';
 import { findClientAccount } from '../../../src/server/state/client-accounts.js';
@@ -29,7 +30,6 @@ import {
   DEPARTURES_MAX,
   VALUE_HISTORY_BYTES_MAX,
   VALUE_HISTORY_OVERHEAD_BYTES,
-  VALUE_HISTORY_PATH_BYTES_MAX,
   VALUE_HISTORY_PER_PATH_MAX,
 } from '../../../src/server/state/limits.js';
 import { bytesInSlab, type Slab } from '../../../src/server/state/node-row-allocator.js';

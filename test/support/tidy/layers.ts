@@ -151,7 +151,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   'protocols/dns/wire': { imports: 'common/model' },
   ui: {
     imports: 'common/model common/codec common/catalog common/format',
-    packages: 'preact @preact/signals diff uplot',
+    packages: 'preact @preact/signals diff jsonc-parser uplot',
   },
   client: { imports: SDK, packages: GRPC },
   'client/balancers': { imports: 'common/model common/catalog', types: 'client/api' },

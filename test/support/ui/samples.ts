@@ -41,6 +41,7 @@ function makeViewMetadata({ time }: Scene): ViewMetadata {
     revision: 48_211,
     leaderlessSince: 0,
     actor: 'token:ann',
+    roles: ['operator'],
     isOpen: false,
     may: { operate: true, write: true, readValues: true },
   };
@@ -312,6 +313,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
     tree: {
       frame: viewMetadata,
       path,
+      mayRead: true,
       value: {
         version: 7,
         revision: 48_100,
@@ -321,7 +323,8 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
         bytes: SAMPLE_LIMITS_JSON.length,
         kind: 'persistent',
         text: SAMPLE_LIMITS_JSON,
-        mayRead: true,
+        children: 3,
+        isRestorable: true,
         mayWrite: true,
       },
       history: [
@@ -334,8 +337,9 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
         children: i * 4,
         bytes: i === 1 ? 312 : 0,
       })),
-      hasMore: false,
+      grantedPaths: [],
     },
+    docs: { frame: viewMetadata },
     events: {
       frame: viewMetadata,
       events: makeEventRows(scene),
@@ -385,9 +389,8 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
         opened: time - 2 * DAY,
         isDetached: i === 3,
       })),
-      totalSessions: 228,
-      nodes: 4_312,
-      watches: 611,
+      hasMoreSessions: true,
+      totals: { sessions: 228, nodes: 4_312, watches: 611 },
       accessNotice: '',
     },
   };

@@ -18,8 +18,10 @@ import { toJson } from '../../../common/rpc/proto-json.js';
 import { codec } from '../../../common/rpc/service-definitions.js';
 import { copyUnpooled } from '../../api/cache/response-cache.js';
 import type { LocalClient } from '../../api/local-client.js';
+import { expectQueryResult } from '../../api/operation.js';
 import { TREE_OPERATIONS } from '../../api/tree-operations.js';
 import { getSharedBody, internBody } from '../../http-common/response-body-cache.js';
+import { findLastChange, listNodesToDelete, toDeleteTransaction } from '../conditional-delete.js';
 import { formatJson, getLease, send, sendJson } from '../response-writer.js';
 import { type NodeReader, parseNodePath } from './node-reads.js';
 import { streamValue } from './node-stream.js';
@@ -222,8 +224,15 @@ export async function deleteValue(
   if (condition === 'none')
     throw invalidArgument('if-none-match: * is only for values that do not exist yet');
   if (isRecursive && typeof condition === 'number')
-    throw invalidArgument('if-match cannot be combined with recursive');
+    throw invalidArgument('if-match cannot be combined with recursive: use unchangedSince');
+  const unchangedSince = query.unchangedSince as number | undefined;
+  if (!isRecursive && unchangedSince !== undefined)
+    throw invalidArgument('unchangedSince needs recursive=true: use if-match for one node');
   return withRequestClient(c, deps, async (localClient) => {
+    if (unchangedSince !== undefined) {
+      const result = await deleteIfUnchanged(localClient, { path, unchangedSince, auditInfo });
+      return sendJson(c, toJson('DeleteResponse', result));
+    }
     if (!isRecursive) {
       const operations = [{ delete: { path } }];
       const { revision } = await transact(localClient, { path, condition, auditInfo, operations });
@@ -235,6 +244,31 @@ export async function deleteValue(
       toJson('DeleteResponse', await localClient.run(TREE_OPERATIONS.Delete, message)),
     );
   });
+}
+
+interface ConditionalDelete {
+  readonly path: string;
+  readonly unchangedSince: number;
+  readonly auditInfo: ChangeAuthor;
+}
+
+async function deleteIfUnchanged(
+  localClient: LocalClient,
+  { path, unchangedSince, auditInfo }: ConditionalDelete,
+): Promise<Outgoing<wire.DeleteResponse>> {
+  const nodes = await listNodesToDelete(path, async (query) =>
+    expectQueryResult(await localClient.read(query, 'session'), 'nodes'),
+  );
+  const message = createMessage('TransactRequest', { ...toDeleteTransaction(nodes), ...auditInfo });
+  const result =
+    findLastChange(nodes) > unchangedSince
+      ? undefined
+      : await localClient
+          .run(TREE_OPERATIONS.Transact, message)
+          .catch(ignoreErrorCodes('GUARD_FAILED'));
+  if (result !== undefined) return { revision: result.revision, nodes: nodes.length };
+  const text = `the subtree of ${path} has changed since revision ${unchangedSince}: read it again`;
+  throw new RollcallError('BAD_VERSION', text);
 }
 
 /**

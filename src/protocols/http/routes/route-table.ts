@@ -269,7 +269,13 @@ const NODE_ROUTES: readonly Route[] = [
     handle: deleteValue,
     headers: IF_MATCH_HEADER,
     summary: 'deletes a node; ?recursive=true deletes its subtree too',
-    parameters: { ...AUDIT_PARAMS, recursive: booleanParam('delete the whole subtree') },
+    parameters: {
+      ...AUDIT_PARAMS,
+      recursive: booleanParam('delete the whole subtree'),
+      unchangedSince: integerParam(
+        'with recursive: only if the subtree has not changed after this revision',
+      ),
+    },
   },
 ];
 

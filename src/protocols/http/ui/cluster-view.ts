@@ -1,6 +1,6 @@
 /**
- * Builds the web UI's view of member health, from each member's own status and this member's
- * knowledge of it.
+ * Builds the web UI's view of member health, from the status that each member last reported to
+ * this one.
  */
 
 import { describeSession } from '../../../common/format/addresses-and-ids.js';
@@ -23,37 +23,28 @@ import {
 import { asSentence } from '../../../common/format/sentence-case.js';
 import { findStorageIssues } from '../../../common/format/storage-quota.js';
 import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
-import { NO_SESSION } from '../../../common/model/id-types.js';
-import { isAbsentRole, quorumSize } from '../../../common/model/membership.js';
+import { asSessionId } from '../../../common/model/id-types.js';
+import { quorumSize } from '../../../common/model/membership.js';
+import { resolveNamespaceRoot } from '../../../common/model/namespace.js';
+import { ROOT } from '../../../common/model/path.js';
 import type { ClusterView, HealthIssue, MemberRow } from '../../../common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
-import { CACHE_MAX_AGE_MS, type ViewDataSource } from './data-source.js';
+import type { ViewDataSource } from './data-source.js';
+import { combineReports } from './member-reports.js';
+import { parseCount, type Query } from './query-params.js';
 import { buildRegionsPanel } from './region-views.js';
 
 export async function getClusterStatus(source: ViewDataSource): Promise<ClusterStatus | undefined> {
-  const [memberList, localStatus, peerResults] = await Promise.all([
+  // This may wait, so it comes first. The other inputs are then read in one event-loop iteration.
+  const { responses: certificates } = await source.queryOtherMembers('Status', {});
+  const reports = source.service.members().map(({ status }) => status);
+  const [memberList, localStatus] = await Promise.all([
     source.queryLocalMember('Members', {}),
     source.queryLocalMember('Status', {}),
-    source.queryOtherMembers('Status', {}),
   ]);
   if (memberList === undefined || localStatus === undefined) return undefined;
-  const views = [localStatus, ...peerResults.responses].map((status) => {
-    return { ...status, leader: status.leader || undefined, endpoint: '' };
-  });
-  const reportedBy = localStatus.name;
-  const members = memberList.members.map((member): MemberView => {
-    // Ignore a cached status if the member has become unreachable since.
-    const isReachable = !isAbsentRole(member.role);
-    const view = isReachable ? views.find(({ name }) => name === member.name) : undefined;
-    return {
-      member,
-      reportedBy,
-      view,
-      clock: undefined,
-      reachability: view === undefined ? 'no response' : 'yes',
-    };
-  });
-  return { reference: views[0]!, members };
+  const local = { ...localStatus, leader: localStatus.leader || undefined, endpoint: '' };
+  return combineReports({ local, members: memberList.members, reports, certificates });
 }
 
 /**
@@ -65,6 +56,9 @@ export function describeFailureTolerance(clusterStatus: ClusterStatus | undefine
   const { reference, members } = clusterStatus;
   const isAlone = members.length === 1 && reference.hasQuorum;
   if (isAlone) return 'The cluster has one member: writes are unavailable while it is down.';
+  // The members that have failed are not known yet, so any count would be wrong.
+  if (!reference.hasQuorum && !members.some(isAbsent))
+    return `Writes through ${reference.name} are unavailable until it has a leader.`;
   const text = describeFailures(reference, members);
   return asSentence(toleratesFailure(reference, members) ? `the cluster ${text}` : text);
 }
@@ -76,6 +70,12 @@ export function getLeaderlessSince(source: ViewDataSource): number {
     ? 0
     : source.getConditionStart('no leader', Math.min(confirmationAgeMs, uptimeMs));
 }
+
+/**
+ * How long a reachable member must have a problem before it counts as a fault. Until then, its last
+ * report may predate an election, or it may have failed without being known as unreachable yet.
+ */
+const SETTLE_MS = 3_000;
 
 const CLUSTER_LINK = { cause: 'cluster', causeText: 'View cluster' };
 
@@ -110,9 +110,7 @@ export function findMemberIssues(
     // Without a leader, no member can be following one, so report only unreachable members.
     if (issue === undefined || (leaderlessSince > 0 && !isAbsent(row))) continue;
     const startedAt = getIssueStart(source, name);
-    // Do not report a reachable member's problem until it has outlasted the status cache, because
-    // the status may be outdated; for example, it may still show no leader just after an election.
-    if (!isAbsent(row) && source.time - startedAt < CACHE_MAX_AGE_MS) continue;
+    if (!isAbsent(row) && source.time - startedAt < SETTLE_MS) continue;
     const isToleranceKnown = leaderlessSince === 0 && !isQuorumUnderreported(reference, members);
     const text = isToleranceKnown ? `${name} ${issue}: ${failureTolerance}` : `${name} ${issue}`;
     issues.push({ level: 'risk', label: 'RISK', text, since: startedAt, ...CLUSTER_LINK });
@@ -165,11 +163,12 @@ function describeLeaderless(name: string, members: readonly MemberView[]): strin
 
 export async function buildClusterView(
   source: ViewDataSource,
+  query: Query,
 ): Promise<Omit<ClusterView, 'frame'>> {
-  const request = { type: 'sessions', after: NO_SESSION, limit: UI_ROWS_MAX } as const;
-  const [clusterStatus, localStatus, sessionPage] = await Promise.all([
+  const after = asSessionId(parseCount(query.after));
+  const request = { type: 'sessions', after, limit: UI_ROWS_MAX } as const;
+  const [clusterStatus, sessionPage] = await Promise.all([
     getClusterStatus(source),
-    source.queryLocalMember('Status', {}),
     source.readIfAllowed(request, 'sessions'),
   ]);
   const sessions = (sessionPage?.sessions ?? []).map(
@@ -179,25 +178,33 @@ export async function buildClusterView(
     },
   );
   const tokenExpiryWarning = clusterStatus && tokenWarning(clusterStatus.reference);
+  const isDefaultNamespace = resolveNamespaceRoot(source.viewer.principal) === ROOT;
   return {
     ...(tokenExpiryWarning && {
       tokenWarning: asSentence(`${tokenExpiryWarning.message}: ${tokenExpiryWarning.hint}`),
     }),
-    members: clusterStatus?.members.map((row) => toMemberRow(row, clusterStatus)) ?? [],
+    members: clusterStatus?.members.map((row) => toMemberRow(source, row, clusterStatus)) ?? [],
     failureTolerance: describeFailureTolerance(clusterStatus),
     ...(await buildRegionsPanel(source)),
     sessions,
+    hasMoreSessions: sessionPage?.more ?? false,
     accessNotice: sessionPage === undefined ? 'Sessions are shown only to cluster operators.' : '',
-    totalSessions: localStatus?.sessions ?? 0,
-    nodes: localStatus?.nodes ?? 0,
-    watches: localStatus?.watches ?? 0,
+    ...(clusterStatus && isDefaultNamespace && { totals: toTotals(clusterStatus) }),
   };
 }
 
-function toMemberRow(row: MemberView, { reference, members }: ClusterStatus): MemberRow {
+function toTotals({ reference: { sessions, nodes, watches } }: ClusterStatus) {
+  return { sessions, nodes, watches };
+}
+
+function toMemberRow(
+  source: ViewDataSource,
+  row: MemberView,
+  { reference, members }: ClusterStatus,
+): MemberRow {
   const { name, address, version } = row.member;
-  const isLeaderless = !reference.hasQuorum && !isAbsent(row);
-  const issue = isLeaderless ? `${name} has no leader` : (describeIssue(row, reference) ?? '');
+  const isUnconfirmed = mayBeOutdated(source, row, reference);
+  const issue = describeMemberIssue(row, reference, isUnconfirmed);
   const applyLag = getApplyLag(row, members);
   return {
     name,
@@ -208,6 +215,36 @@ function toMemberRow(row: MemberView, { reference, members }: ClusterStatus): Me
     isHealthy: issue === '' && isDiskHealthy(row),
     isAbsent: isAbsent(row),
     ...(mayBeRestarting(row, reference) && { mayBeRestarting: true }),
+    ...(isUnconfirmed && { isUnconfirmed }),
     ...(applyLag !== undefined && { behind: applyLag }),
   };
+}
+
+/** Returns whether a member that seems not to follow the leader may only be in an election. */
+function mayBeOutdated(
+  source: ViewDataSource,
+  row: MemberView,
+  reference: ClusterStatus['reference'],
+): boolean {
+  if (row.view === undefined || isFollowingLeader(row, reference)) return false;
+  if (!reference.hasQuorum)
+    return source.time - (getLeaderlessSince(source) || source.time) < SETTLE_MS;
+  return (
+    row.view.term < reference.term ||
+    source.time - getIssueStart(source, row.member.name) < SETTLE_MS
+  );
+}
+
+function describeMemberIssue(
+  row: MemberView,
+  reference: ClusterStatus['reference'],
+  isUnconfirmed: boolean,
+): string {
+  const { name } = row.member;
+  if (row.view !== undefined && !reference.hasQuorum)
+    return row.view.hasQuorum && name !== reference.name
+      ? `${name} last reported a leader that ${reference.name} does not follow`
+      : `${name} has no leader`;
+  if (isUnconfirmed) return `${name} has not yet confirmed that ${reference.leader} is the leader`;
+  return describeIssue(row, reference) ?? '';
 }

@@ -40,7 +40,7 @@ const MEMBER_TIMEOUT_MS = 1_000;
  * Maximum age of the cached data from which web UI views are built. Five seconds is enough, because
  * the cached data, such as call statistics, changes only about every ten seconds.
  */
-export const CACHE_MAX_AGE_MS = 5_000;
+const CACHE_MAX_AGE_MS = 5_000;
 
 type Known<Type> = QueryResult & { readonly type: Type };
 

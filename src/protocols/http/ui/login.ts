@@ -17,8 +17,9 @@ export function serveLogin(app: Hono<HttpEnv>, authenticator: HttpAuthenticator)
     const error = validateLoginRequest(c);
     if (error !== undefined) return problemResponse(c, error);
     const { token } = await readJsonBody(c);
-    if (typeof token !== 'string' || !TOKEN_PATTERN.test(token))
+    if (typeof token !== 'string')
       return problemResponse(c, invalidArgument('the body must be {"token": "rct_…"}'));
+    if (!TOKEN_PATTERN.test(token)) return problemResponse(c, invalidArgument(NOT_A_TOKEN));
     const authorization = `Bearer ${token}`;
     const client = await authenticator.authenticate(request, [], authorization);
     if (client instanceof RollcallError) return problemResponse(c, client);
@@ -42,6 +43,8 @@ export function serveLogin(app: Hono<HttpEnv>, authenticator: HttpAuthenticator)
 
 /** Matches the characters of tokens and JWTs. The length limit bounds the size of a session. */
 const TOKEN_PATTERN = /^[\w.~+/=-]{1,4000}$/;
+
+const NOT_A_TOKEN = 'this is not a token: paste only the token, which is one word such as rct_…';
 
 export function validateLoginRequest(c: Request): RollcallError | undefined {
   if (!isSameOrigin(c.env.incoming!))

@@ -11,7 +11,7 @@ import { toDepartureRow } from './departed-instances.js';
 import { buildEventsView } from './events-view.js';
 import type { Query } from './query-params.js';
 import { buildServicesView } from './service-list-view.js';
-import { search } from './tree-node-view.js';
+import { search } from './tree-search.js';
 
 export async function buildSearchView(
   source: ViewDataSource,

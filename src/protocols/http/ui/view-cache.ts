@@ -42,6 +42,7 @@ const VIEW_BUILDERS: { readonly [Name in keyof Views]: ViewBuilder } = {
   events: buildEventsView,
   cluster: buildClusterView,
   find: buildSearchView,
+  docs: async () => ({}),
 };
 
 export type ViewName = keyof typeof VIEW_BUILDERS;
@@ -265,12 +266,14 @@ class CachedView {
   #computeFingerprint(): string {
     const { service } = this.#options.deps.context;
     const { self, leader, hasQuorum } = service.status();
-    const reachability = service.members().map(({ reachable }) => reachable);
+    const reports = service
+      .members()
+      .map(({ reachable, status }) => [reachable, status.role, status.term, status.hasQuorum]);
     return JSON.stringify([
       self.appliedIndex,
       leader,
       hasQuorum,
-      reachability,
+      reports,
       this.dataCache.updateCount,
     ]);
   }
@@ -322,5 +325,6 @@ function serializeView(frame: ViewMetadata, view: object): BuiltView {
   const viewJson = JSON.stringify(view);
   const stableFrameJson = JSON.stringify({ ...frame, time: 0, revision: 0 });
   const tag = createHash('sha1').update(stableFrameJson).update(viewJson).digest('base64url');
-  return { text: `{"frame":${JSON.stringify(frame)},${viewJson.slice(1)}`, tag };
+  const separator = viewJson === '{}' ? '' : ',';
+  return { text: `{"frame":${JSON.stringify(frame)}${separator}${viewJson.slice(1)}`, tag };
 }

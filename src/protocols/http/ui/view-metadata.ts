@@ -22,6 +22,8 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     .members()
     .map(({ status }) => status)
     .filter(({ name, httpAddress }) => name !== self.name && httpAddress !== '');
+  const root = resolveNamespaceRoot(source.viewer.principal);
+  const grants = accessMode === 'enforce' ? service.access.listGrants(identities, root) : [];
   return {
     cluster,
     clusterId: clusterEpoch.clusterId,
@@ -35,6 +37,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     revision: self.appliedIndex,
     leaderlessSince: getLeaderlessSince(source),
     actor: findActorIdentity(identities) ?? '',
+    roles: [...new Set(grants.map(({ role }) => role))].sort(),
     may: {
       operate: isAllowed(source, 'operate', subject),
       write: isAllowed(source, 'write', subject),

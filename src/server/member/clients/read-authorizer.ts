@@ -94,6 +94,10 @@ export class ReadAuthorizer implements AccessChecker {
     return rbac.mode === 'enforce' && !rbac.hasRoleInAnyNamespace(identities);
   }
 
+  listGrants(identities: readonly string[], root: string) {
+    return this.#state.tree.rbac.listGrants(identities, root);
+  }
+
   isOperator(identities: readonly string[]): boolean {
     return this.#state.tree.rbac.isAllowed(getClientIdentities(identities), 'operate', ROOT);
   }

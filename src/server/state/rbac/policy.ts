@@ -340,6 +340,11 @@ export class RbacPolicy {
     return [...new Set(patterns)].sort();
   }
 
+  /** Returns the client's grants in the namespace, each with the role that it comes from. */
+  listGrants(identities: readonly string[], root: string): readonly ResolvedGrant[] {
+    return this.#getGrants(identities, root);
+  }
+
   /** Returns whether the client has any role in the namespace. */
   hasAnyRole(identities: readonly string[], root: string): boolean {
     return this.#getGrants(identities, root).length > 0;

@@ -29,7 +29,7 @@ import type { SetHostMaintenance } from '../../../common/model/health-commands.j
 import { NO_INDEX, NO_SESSION } from '../../../common/model/id-types.js';
 import { listVipAddresses, MIRRORED_FROM } from '../../../common/model/instance-extension.js';
 import { extractNamespaceRoot, qualifyPath } from '../../../common/model/namespace.js';
-import { type AclEntry, PERMISSIONS_ALL } from '../../../common/model/node.js';
+import { isOpenAclEntry } from '../../../common/model/node.js';
 import { parentPath } from '../../../common/model/path.js';
 import { type ApplyContext, rejected } from '../apply-context.js';
 import type { InstanceHealthChange } from '../commands/instance-health.js';
@@ -305,10 +305,6 @@ function isRegistration(operation: TreeOperation, { state, envelope }: ApplyCont
 function createsEmptyNode({ sequential, data, nodeKind }: Create): boolean {
   const isPlain = nodeKind === 'persistent' || nodeKind === 'container';
   return isPlain && !sequential && data.length === 0;
-}
-
-function isOpenAclEntry({ scheme, id, permissions }: AclEntry): boolean {
-  return scheme === 'world' && id === 'anyone' && permissions === PERMISSIONS_ALL;
 }
 
 function checkGrant(context: ApplyContext, verb: Verb, path: string): RejectedOutcome | undefined {

@@ -1,129 +1,119 @@
 /**
- * A side-by-side diff, with the old text on the left and the new on the right. Changes are marked
- * with + and −, not by color alone.
+ * A side-by-side diff, with the old value on the left and the new on the right. Changes are marked
+ * with + and −, not by color alone. If it cannot show the changes, it says so.
  */
 import { useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
+import { useMemo } from 'preact/hooks';
+import { describeSize } from '../../../common/format/units.js';
 import { formatCount } from '../../format/number-format.js';
+import { computeDiffRows, type Line, type LinePair } from './line-diff.js';
+import { type Contents, isSameContents } from './value-text.js';
 
-interface Line {
-  readonly number: number;
-  readonly text: string;
-}
+/** Number of rows that are rendered at a time. */
+const PAGE_ROWS = 500;
 
-/** One row of the diff. An unchanged line appears on both sides. */
-interface LinePair {
-  readonly old?: Line;
-  readonly new?: Line;
-  readonly isSame: boolean;
-}
-
-/** Number of unchanged lines shown around each change. */
-const CONTEXT_LINES = 3;
-
-export function DiffView({ before, after }: { readonly before: string; readonly after: string }) {
-  const pairs = useSignal<readonly LinePair[] | undefined>(undefined);
-  useEffect(() => {
-    let isCurrent = true;
-    void computeLinePairs(before, after).then((result) => {
-      if (isCurrent) pairs.value = result;
-    });
-    return () => {
-      isCurrent = false;
-    };
-  }, [before, after]);
-  if (pairs.value === undefined) return <p class="faint">Comparing …</p>;
-  if (pairs.value.every(({ isSame }) => isSame)) return <p class="faint">No differences.</p>;
+export function DiffView({ before, after }: Readonly<Record<'before' | 'after', Contents>>) {
+  if (isSameContents(before, after)) return <p class="faint">No differences.</p>;
+  if (typeof before === 'string' && typeof after === 'string')
+    return <TextDiff before={before} after={after} />;
   return (
-    <div class="difference">
-      {collapseUnchanged(pairs.value).map((item) =>
-        typeof item === 'number' ? (
-          <p key={`same ${item}`}>{formatCount(item, 'unchanged line')}</p>
-        ) : (
-          <PairLine key={`${item.old?.number} ${item.new?.number}`} pair={item} />
-        ),
+    <p>
+      The values differ, and binary data cannot be compared by line. Before:{' '}
+      {describeContents(before)}. After: {describeContents(after)}.
+    </p>
+  );
+}
+
+function describeContents(contents: Contents): string {
+  const size = describeSize(new Blob([contents]).size);
+  return `${size} of ${typeof contents === 'string' ? 'text' : 'binary data'}`;
+}
+
+type Texts = Readonly<Record<'before' | 'after', string>>;
+
+function TextDiff({ before, after }: Texts) {
+  const rows = useMemo(() => computeDiffRows(before, after), [before, after]);
+  const rowsMax = useSignal(PAGE_ROWS);
+  if (rows === undefined) return <BothTexts before={before} after={after} />;
+  const showMore = () => {
+    rowsMax.value += PAGE_ROWS;
+  };
+  return (
+    <>
+      <div class="difference">
+        {rows
+          .slice(0, rowsMax.value)
+          .map((row, i) =>
+            typeof row === 'number' ? (
+              <p key={`${i} ${row}`}>{formatCount(row, 'unchanged line')}</p>
+            ) : (
+              <PairLine key={`${row.old?.number}:${row.new?.number}`} pair={row} />
+            ),
+          )}
+      </div>
+      {rows.length > rowsMax.value && (
+        <p>
+          The diff has {formatCount(rows.length - rowsMax.value, 'more row')}.{' '}
+          <button type="button" onClick={showMore}>
+            Show more
+          </button>
+        </p>
       )}
-    </div>
+    </>
+  );
+}
+
+/** Textareas hold the values, because a browser lays out long texts faster there. */
+function BothTexts({ before, after }: Texts) {
+  return (
+    <>
+      <p>
+        <b>No diff is available</b>, because too many lines differ. These are the complete values:
+      </p>
+      <div class="sides">
+        <textarea class="code" aria-label="Before" readOnly rows={12} value={before} />
+        <textarea class="code" aria-label="After" readOnly rows={12} value={after} />
+      </div>
+    </>
   );
 }
 
 function PairLine({ pair }: { readonly pair: LinePair }) {
   const { old, new: newLine, isSame } = pair;
+  const showsEnding = old !== undefined && newLine !== undefined && old.ending !== newLine.ending;
   return (
     <div>
-      <DiffSide line={old} kind={isSame ? 'same' : 'old'} />
-      <DiffSide line={newLine} kind={isSame ? 'same duplicate' : 'new'} />
+      <DiffSide line={old} kind={isSame ? 'same' : 'old'} showsEnding={showsEnding} />
+      <DiffSide line={newLine} kind={isSame ? 'same duplicate' : 'new'} showsEnding={showsEnding} />
     </div>
   );
 }
 
 const DIFF_MARKERS = { same: ' ', 'same duplicate': ' ', old: '−', new: '+' } as const;
+const ENDING_NAMES: Readonly<Record<string, string>> = {
+  '': 'no line break',
+  '\n': 'LF',
+  '\r\n': 'CRLF',
+};
 
 interface DiffSideProps {
   readonly line: Line | undefined;
   readonly kind: keyof typeof DIFF_MARKERS;
+  /** Whether to name the line break, which is otherwise invisible. */
+  readonly showsEnding: boolean;
 }
 
-function DiffSide({ line, kind }: DiffSideProps) {
+function DiffSide({ line, kind, showsEnding }: DiffSideProps) {
   if (line === undefined) return <span class="side none" />;
   const Text = kind === 'old' ? 'del' : kind === 'new' ? 'ins' : 'span';
   return (
     <span class={`side ${kind}`}>
       <i>{line.number}</i>
       <b>{DIFF_MARKERS[kind]}</b>
-      <Text>{line.text}</Text>
+      <Text>
+        {line.text}
+        {showsEnding && <i> ({ENDING_NAMES[line.ending]})</i>}
+      </Text>
     </span>
   );
-}
-
-/**
- * Computes the rows of the diff. The diff library is loaded lazily, since only this view needs it.
- */
-async function computeLinePairs(oldText: string, newText: string): Promise<readonly LinePair[]> {
-  const { diffLines } = await import('diff');
-  const pairs: LinePair[] = [];
-  let [oldNumber, newNumber] = [0, 0];
-  let removed: Line[] = [];
-  const flush = (added: readonly Line[] = []) => {
-    for (let i = 0; i < Math.max(removed.length, added.length); i++) {
-      const [left, right] = [removed[i], added[i]];
-      pairs.push({ ...(left && { old: left }), ...(right && { new: right }), isSame: false });
-    }
-    removed = [];
-  };
-  for (const part of diffLines(oldText, newText)) {
-    const lines = part.value.replace(/\n$/, '').split('\n');
-    if (part.removed) removed = lines.map((text) => ({ number: ++oldNumber, text }));
-    else if (part.added) flush(lines.map((text) => ({ number: ++newNumber, text })));
-    else {
-      flush();
-      for (const text of lines)
-        pairs.push({
-          old: { number: ++oldNumber, text },
-          new: { number: ++newNumber, text },
-          isSame: true,
-        });
-    }
-  }
-  flush();
-  return pairs;
-}
-
-/** Replaces each long run of unchanged lines with its length. */
-function collapseUnchanged(pairs: readonly LinePair[]): readonly (LinePair | number)[] {
-  const isNearChange = (i: number) =>
-    pairs
-      .slice(Math.max(0, i - CONTEXT_LINES), i + CONTEXT_LINES + 1)
-      .some(({ isSame }) => !isSame);
-  const items: (LinePair | number)[] = [];
-  let hiddenLineCount = 0;
-  pairs.forEach((pair, i) => {
-    if (isNearChange(i)) {
-      if (hiddenLineCount > 0) items.push(hiddenLineCount);
-      hiddenLineCount = 0;
-      items.push(pair);
-    } else hiddenLineCount++;
-  });
-  if (hiddenLineCount > 0) items.push(hiddenLineCount);
-  return items;
 }

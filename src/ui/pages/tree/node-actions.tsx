@@ -3,40 +3,25 @@
  * the version that the user saw.
  */
 import { describeSize } from '../../../common/format/units.js';
+import { shellQuote } from '../../../common/lib/shell-quote.js';
 import type { TreeView, ValueVersion } from '../../../common/model/ui-views.js';
+import { clusterName } from '../../components/actions.js';
 import { formatCommand } from '../../components/cli-command.js';
-import { type DialogInputs, showConfirmDialog } from '../../components/confirm-dialog.js';
+import {
+  type ConfirmDialogSpec,
+  replaceConfirmDialog,
+  showConfirmDialog,
+} from '../../components/confirm-dialog.js';
 import { UI_ACTOR } from '../../data/actor-name.js';
-import { apiPath, request } from '../../data/api-client.js';
-import { frame } from '../../data/view-feed.js';
-import { formatCount } from '../../format/number-format.js';
-import { buildHref, navigate } from '../../router.js';
+import { request } from '../../data/api-client.js';
 import { DiffView } from './diff-view.js';
-import { decodeUtf8 } from './value-text.js';
+import { type Draft, setDraft } from './drafts.js';
+import { describeLoadError, fetchContents, nodeApiPath } from './stored-value.js';
+import { type Contents, fromTextarea } from './value-text.js';
 
 export type Value = NonNullable<TreeView['value']>;
 
-export const splitPath = (path: string): string[] => path.split('/').filter((name) => name !== '');
-const clusterName = () => frame.value?.cluster ?? '';
-
-export const nodeApiPath = (path: string, query: Record<string, string> = {}) =>
-  apiPath(['nodes', ...splitPath(path)], query);
-
-/** Fetches a node's current value, or the value written at `revision`. */
-export async function fetchValue(path: string, revision?: number): Promise<ArrayBuffer> {
-  const query = revision === undefined ? {} : { at: String(revision) };
-  return (await request(nodeApiPath(path, query))).arrayBuffer();
-}
-
-export function saveFile(contents: Blob, name: string): void {
-  const link = document.createElement('a');
-  link.href = URL.createObjectURL(contents);
-  link.download = name;
-  link.click();
-  URL.revokeObjectURL(link.href);
-}
-
-export interface WriteResult {
+interface WriteResult {
   readonly version: number;
   readonly revision: number;
 }
@@ -45,7 +30,7 @@ export interface WriteResult {
  * Writes a value only if the node is still at `revision`. If `revision` is undefined, the node must
  * not exist.
  */
-export async function writeValue(
+async function writeValue(
   path: string,
   body: BodyInit,
   { revision, reason }: { readonly revision: number | undefined; readonly reason: string },
@@ -65,40 +50,46 @@ export async function writeValue(
   return response.json();
 }
 
-/** Returns the value as a CLI argument, or the placeholder @FILE if it does not fit on a line. */
-const toCliValue = (text: string): string =>
-  text.length > 120 || text.includes('\n') ? '@FILE' : text;
-
-export interface SaveRequest {
-  readonly path: string;
-  readonly text: string;
-  /** The version that the text is compared with and replaces, or undefined for a new node. */
-  readonly base:
-    | { readonly text: string; readonly revision: number; readonly version: number }
-    | undefined;
-  readonly onSaved: () => void;
+/**
+ * Builds the command that writes a text. A text that the CLI would take for an option, a file or
+ * standard input is piped in, and one that does not fit on a line becomes the placeholder @FILE.
+ */
+function formatSetCommand({
+  path,
+  base,
+  text,
+  reason,
+}: Pick<Draft, 'base' | 'text'> & Record<'path' | 'reason', string>): string {
+  const toCommand = (data: string) =>
+    base === undefined
+      ? formatCommand(['tree', 'set', path, data, '--create'], { reason })
+      : formatCommand(['tree', 'set', path, data], { 'if-version': String(base.version), reason });
+  if (text.length > 120 || /\p{Cc}/u.test(text)) return toCommand('@FILE');
+  return /^[-@]/.test(text) ? `printf %s ${shellQuote(text)} | ${toCommand('-')}` : toCommand(text);
 }
 
-export function confirmSave({ path, text, base, onSaved }: SaveRequest): void {
+export function confirmSave({ path, frame }: TreeView, draft: Draft): void {
+  const { base } = draft;
+  const text = fromTextarea(draft.text, draft.lineEndings);
   const nextVersion = base === undefined ? 0 : base.version + 1;
   showConfirmDialog({
     title:
       base === undefined
         ? `Create ${path} in ${clusterName()}?`
         : `Save version ${nextVersion} of ${path}?`,
-    body: <DiffView before={base?.text ?? ''} after={text} />,
+    body: <DiffView before={base?.contents ?? ''} after={text} />,
     isWide: true,
-    command: ({ reason }) =>
-      base === undefined
-        ? formatCommand(['tree', 'set', path, toCliValue(text), '--create'], { reason })
-        : formatCommand(['tree', 'set', path, toCliValue(text)], {
-            'if-version': String(base.version),
-            reason,
-          }),
+    command: ({ reason }) => formatSetCommand({ path, base, text, reason }),
     button: base === undefined ? 'Create' : `Save version ${nextVersion}`,
     execute: async ({ reason }) => {
-      const { version } = await writeValue(path, text, { revision: base?.revision, reason });
-      onSaved();
+      setDraft(path, { ...draft, status: 'saving' }, frame.actor);
+      const { version } = await writeValue(path, text, { revision: base?.revision, reason }).catch(
+        (error) => {
+          setDraft(path, draft, frame.actor);
+          throw error;
+        },
+      );
+      setDraft(path, { ...draft, status: 'saved' }, frame.actor);
       return {
         text:
           base === undefined ? `${path} was created.` : `Version ${version} of ${path} was saved.`,
@@ -107,44 +98,40 @@ export function confirmSave({ path, text, base, onSaved }: SaveRequest): void {
   });
 }
 
-/** Previews the replacement of a value: a diff for text, or only the sizes for binary data. */
-function ReplacementPreview({ before, after }: Record<'before' | 'after', ArrayBuffer>) {
-  const [oldText, newText] = [decodeUtf8(before), decodeUtf8(after)];
-  if (oldText !== undefined && newText !== undefined)
-    return <DiffView before={oldText} after={newText} />;
-  return (
-    <p>
-      {describeSize(after.byteLength)} will replace {describeSize(before.byteLength)}.
-    </p>
-  );
-}
-
-export async function confirmRestore(
-  path: string,
-  currentValue: Value,
-  earlierVersion: ValueVersion,
-): Promise<void> {
-  const [earlierBytes, currentBytes] = await Promise.all([
-    fetchValue(path, earlierVersion.revision),
-    fetchValue(path),
-  ]);
-  showConfirmDialog({
-    title: `Restore version ${earlierVersion.version} of ${path} as version ${currentValue.version + 1}?`,
-    body: <ReplacementPreview before={currentBytes} after={earlierBytes} />,
+/** Restores an earlier value, and creates the node again if it has been deleted. */
+export function confirmRestore({ path, value }: TreeView, entry: ValueVersion): void {
+  const target = value === undefined ? 'a new node' : `version ${value.version + 1}`;
+  const loading: ConfirmDialogSpec = {
+    title: `Restore version ${entry.version} of ${path} as ${target}?`,
+    body: <p class="faint">Loading …</p>,
     isWide: true,
     command: ({ reason }) =>
-      formatCommand(['tree', 'restore', path, String(earlierVersion.revision)], { reason }),
-    button: `Restore version ${earlierVersion.version}`,
+      formatCommand(['tree', 'restore', path, String(entry.revision)], { reason }),
+    button: `Restore version ${entry.version}`,
+  };
+  if (value === undefined && entry.hasAcl) {
+    const text = 'The node had an ACL, which the web UI cannot restore. Use the command below.';
+    showConfirmDialog({ ...loading, body: <p>{text}</p> });
+    return;
+  }
+  const toDialog = ([before, after]: [Contents, Contents]): ConfirmDialogSpec => ({
+    ...loading,
+    body: <DiffView before={before} after={after} />,
     execute: async ({ reason }) => {
-      const { version } = await writeValue(path, earlierBytes, {
-        revision: currentValue.revision,
-        reason,
-      });
-      return {
-        text: `Version ${earlierVersion.version} of ${path} was restored as version ${version}.`,
-      };
+      const { version } = await writeValue(path, after, { revision: value?.revision, reason });
+      return { text: `Version ${entry.version} of ${path} was restored as version ${version}.` };
     },
   });
+  showConfirmDialog(loading);
+  void Promise.all([
+    value === undefined ? '' : fetchContents(path, value),
+    fetchContents(path, entry),
+  ])
+    .then(toDialog, (error) => ({
+      ...loading,
+      body: <p role="alert">{describeLoadError(error)}</p>,
+    }))
+    .then((dialog) => replaceConfirmDialog(loading, dialog));
 }
 
 export function confirmReplace(path: string, currentValue: Value, file: File): void {
@@ -166,58 +153,4 @@ export function confirmReplace(path: string, currentValue: Value, file: File): v
       return { text: `Version ${version} of ${path} was saved.` };
     },
   });
-}
-
-export function confirmDelete({ path, value, children, hasMore }: TreeView): void {
-  const name = splitPath(path).at(-1)!;
-  const hasChildren = children.length > 0;
-  const childCountText = `${children.length}${hasMore ? ' or more' : ''}`;
-  showConfirmDialog({
-    title: `Delete ${path}${hasChildren ? ' and its subtree' : ''} in ${clusterName()}?`,
-    body: (
-      <>
-        {hasChildren && (
-          <p>
-            {childCountText} {children.length === 1 ? 'child' : 'children'} will be deleted too,
-            along with any descendants:{' '}
-            {children
-              .slice(0, 10)
-              .map((child) => splitPath(child.path).at(-1))
-              .join(', ')}
-            {children.length > 10 && ' …'}
-          </p>
-        )}
-        <p>It can be restored for as long as its value history is retained.</p>
-      </>
-    ),
-    ...(hasChildren ? { confirmText: name } : {}),
-    isDestructive: true,
-    command: ({ reason }) =>
-      formatCommand(['tree', 'remove', ...(hasChildren ? ['-r'] : []), path], { reason }),
-    button: hasChildren ? `Delete ${name} and its subtree` : `Delete ${name}`,
-    execute: (inputs) => deleteNode(path, { hasChildren, revision: value?.revision }, inputs),
-  });
-}
-
-async function deleteNode(
-  path: string,
-  {
-    hasChildren,
-    revision,
-  }: { readonly hasChildren: boolean; readonly revision: number | undefined },
-  { reason }: DialogInputs,
-) {
-  const response = await request(
-    nodeApiPath(path, { actor: UI_ACTOR, reason, recursive: hasChildren ? 'true' : '' }),
-    {
-      method: 'DELETE',
-      headers: hasChildren || revision === undefined ? {} : { 'if-match': `"${revision}"` },
-    },
-  );
-  const { nodes } = await response.json();
-  navigate(buildHref('tree', splitPath(path).slice(0, -1)));
-  return {
-    text: `${formatCount(Number(nodes), 'node')} deleted: ${path}.`,
-    action: { text: 'View history', onClick: () => navigate(buildHref('tree', splitPath(path))) },
-  };
 }

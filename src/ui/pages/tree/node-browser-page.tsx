@@ -2,6 +2,7 @@
 
 import { useSignal } from '@preact/signals';
 import { describeSize } from '../../../common/format/units.js';
+import { splitPath, validatePath } from '../../../common/model/path.js';
 import type { TreeView } from '../../../common/model/ui-views.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
@@ -11,9 +12,9 @@ import { type Listing, useView } from '../../data/view-feed.js';
 import { formatCount } from '../../format/number-format.js';
 import { buildHref, currentRoute, navigate } from '../../router.js';
 import { Loading } from '../overview-page.js';
-import { splitPath } from './node-actions.js';
-import { beginDraft, Editor, getDraft } from './node-editor.js';
-import { ValueCard } from './node-value-card.js';
+import { beginDraft, getDraft } from './drafts.js';
+import { Editor } from './node-editor.js';
+import { DeletedNodeCard, ValueCard } from './node-value-card.js';
 
 export function TreePage() {
   const { names, query } = currentRoute.value;
@@ -21,10 +22,9 @@ export function TreePage() {
   const { find = '', after = '' } = query;
   const { view, isPrevious } = useView('tree', { path, find, after }, path);
   if (view === undefined) return <Loading />;
-  const { value, children } = view;
+  const { value, children, grantedPaths } = view;
   const isRoot = names.length === 0;
-  const draft = getDraft(path);
-  const isEmpty = isRoot && children.length === 0 && find === '';
+  const isEmpty = isRoot && children.length + grantedPaths.length === 0 && find + after === '';
   return (
     <>
       <div class="head">
@@ -36,9 +36,8 @@ export function TreePage() {
         )}
       </div>
       {value !== undefined && !isRoot && <ValueCard key={path} view={view} value={value} />}
-      {value === undefined &&
-        !isRoot &&
-        (draft ? <Editor view={view} draft={draft} /> : <NodeNotFound view={view} />)}
+      {value === undefined && !isRoot && <AbsentNode key={path} view={view} />}
+      {grantedPaths.length > 0 && <GrantedPaths paths={grantedPaths} />}
       {isEmpty ? (
         <EmptyTree view={view} />
       ) : (
@@ -69,16 +68,41 @@ function Breadcrumbs({ names }: { readonly names: readonly string[] }) {
 }
 
 /** Shows the same message whether the node does not exist or the user may not see it. */
-function NodeNotFound({ view }: { readonly view: TreeView }) {
+function AbsentNode({ view }: { readonly view: TreeView }) {
+  const { path, history, grantedPaths, frame } = view;
+  const draft = getDraft(path);
+  if (draft !== undefined) return <Editor view={view} draft={draft} />;
+  if (history.length > 0) return <DeletedNodeCard view={view} />;
+  if (grantedPaths.length > 0) return null;
   return (
     <p class="empty">
-      <b>There is no node at {view.path}</b>, or you do not have permission to see it.
+      <b>There is no node at {path}</b>, or you do not have permission to see it.{' '}
+      {frame.may.write && <ActionButton onClick={() => beginDraft(path)}>Create it</ActionButton>}
     </p>
   );
 }
 
+/** Links to the paths that a user may read, which a listing of their parent would not reveal. */
+function GrantedPaths({ paths }: { readonly paths: readonly string[] }) {
+  return (
+    <section>
+      <h2>Paths that you may read</h2>
+      <ul class="matches">
+        {paths.map((path) => (
+          <li key={path}>
+            <Icon name="folder" />
+            <a href={buildHref('tree', splitPath(path))}>
+              <bdi>{path}</bdi>
+            </a>
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
+}
+
 function EmptyTree({ view }: { readonly view: TreeView }) {
-  if (view.value?.mayRead !== true) {
+  if (!view.mayRead) {
     return (
       <p class="empty">
         <b>You do not have permission to see any nodes.</b> You need a grant for their path, such as{' '}
@@ -104,6 +128,8 @@ function EmptyTree({ view }: { readonly view: TreeView }) {
   );
 }
 
+const focusField = (field: HTMLInputElement | null) => field?.focus();
+
 function NewNodeForm({ path }: { readonly path: string }) {
   const isOpen = useSignal(false);
   const name = useSignal('');
@@ -117,14 +143,13 @@ function NewNodeForm({ path }: { readonly path: string }) {
   const onSubmit = (event: SubmitEvent) => {
     event.preventDefault();
     isOpen.value = false;
-    const names = splitPath(name.value);
-    beginDraft(`/${names.join('/')}`, undefined);
-    navigate(buildHref('tree', names));
+    if (getDraft(name.value) === undefined) beginDraft(name.value);
+    navigate(buildHref('tree', splitPath(name.value)));
   };
   return (
     <form class="new-value" onSubmit={onSubmit}>
       <input
-        ref={(field) => field?.focus()}
+        ref={focusField}
         aria-label="Path of the new node"
         class="code"
         required
@@ -132,6 +157,8 @@ function NewNodeForm({ path }: { readonly path: string }) {
         value={name}
         onInput={({ currentTarget }) => {
           name.value = currentTarget.value;
+          const error = validatePath(name.value);
+          currentTarget.setCustomValidity(error === undefined ? '' : `Invalid path: ${error}`);
         }}
       />
       <button type="submit" class="main">
@@ -144,9 +171,10 @@ function NewNodeForm({ path }: { readonly path: string }) {
 type ChildListProps = Listing<TreeView> & { readonly find: string };
 
 function ChildrenSection({ view, find, isPrevious }: ChildListProps) {
-  const { path, children, hasMore } = view;
+  const { path, children, next } = view;
+  const isFirstPage = !currentRoute.value.query.after;
   const isRoot = path === '/';
-  if (children.length === 0 && find === '') return null;
+  if (children.length === 0 && find === '' && isFirstPage) return null;
   return (
     <section>
       {!isRoot && <h2>Children</h2>}
@@ -155,7 +183,11 @@ function ChildrenSection({ view, find, isPrevious }: ChildListProps) {
       </div>
       {children.length === 0 ? (
         <p class="empty">
-          <b>Nothing matches “{find}”.</b>
+          {isFirstPage && next === undefined ? (
+            <b>Nothing matches “{find}”.</b>
+          ) : (
+            <b>This part of the subtree has no results.</b>
+          )}
         </p>
       ) : (
         <ChildTable view={view} find={find} isPrevious={isPrevious} />
@@ -166,17 +198,19 @@ function ChildrenSection({ view, find, isPrevious }: ChildListProps) {
           <Command
             text={`${formatCommand(['tree', 'export', path])} | rollcall --context OTHER tree import -`}
           />
-          <p class="faint">
-            Existing nodes are not overwritten. The CLI also copies ACLs, which a file exported from
-            this page does not include.
-          </p>
+          <p class="faint">Existing nodes are not overwritten. ACLs are copied too.</p>
         </details>
       )}
-      {hasMore && (
+      {(next !== undefined || !isFirstPage) && (
         <p class="pages">
-          There are more results.{' '}
-          {find === '' && (
-            <a href={buildHref('tree', splitPath(path), { after: children.at(-1)!.path })}>Next</a>
+          {!isFirstPage && <a href={buildHref('tree', splitPath(path), { find })}>First page</a>}
+          {next !== undefined && (
+            <>
+              <span>
+                {find === '' ? 'There are more children.' : 'The search has not covered all nodes.'}
+              </span>
+              <a href={buildHref('tree', splitPath(path), { find, after: next })}>Next</a>
+            </>
           )}
         </p>
       )}

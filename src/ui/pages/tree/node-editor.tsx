@@ -1,102 +1,83 @@
 /**
- * The editor for a node's value. Drafts survive navigation within the UI. If another client writes
- * the node first, its change is shown as a conflict and is never overwritten.
+ * The editor for a node's value. If another client writes the node first, its change is shown as a
+ * conflict and is never overwritten.
  */
-import { signal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { TreeView } from '../../../common/model/ui-views.js';
 import { Icon } from '../../components/status-icons.js';
 import { formatActor } from '../../data/actor-name.js';
 import { canAct } from '../../data/view-feed.js';
 import { DiffView } from './diff-view.js';
+import { beginDraft, type Draft, hasUnsavedText, setDraft } from './drafts.js';
 import { confirmSave, type Value } from './node-actions.js';
+import { StoredValue } from './stored-value.js';
 import {
-  detectLineEndings,
-  fromTextarea,
-  type LineEndings,
+  type Contents,
+  formatJson,
+  isEditable,
   looksLikeJson,
-  toTextarea,
   validateJson,
 } from './value-text.js';
 
-interface Draft {
-  /** The draft text, as the textarea holds it. */
-  readonly text: string;
-  readonly lineEndings: LineEndings;
-  /** The node's value and version when editing began, or undefined if the node did not exist. */
-  readonly base:
-    | { readonly text: string; readonly revision: number; readonly version: number }
-    | undefined;
+interface EditorProps {
+  readonly view: TreeView;
+  readonly draft: Draft;
 }
 
-const drafts = signal<ReadonlyMap<string, Draft>>(new Map());
-
-export const getDraft = (path: string): Draft | undefined => drafts.value.get(path);
-
-function setDraft(path: string, draft: Draft | undefined): void {
-  const updatedDrafts = new Map(drafts.value);
-  if (draft === undefined) updatedDrafts.delete(path);
-  else updatedDrafts.set(path, draft);
-  drafts.value = updatedDrafts;
-}
-
-export function beginDraft(path: string, value: Value | undefined, text = ''): void {
-  const base = value && { text, revision: value.revision, version: value.version };
-  setDraft(path, { text: toTextarea(text), lineEndings: detectLineEndings(text), base });
-}
-
-const isChanged = ({ text, base }: Draft): boolean => text !== toTextarea(base?.text ?? '');
-
-addEventListener('beforeunload', (event) => {
-  if ([...drafts.value.values()].some(isChanged)) event.preventDefault();
-});
-
-export function Editor({ view, draft }: { readonly view: TreeView; readonly draft: Draft }) {
-  const { path, value } = view;
-  const { text, lineEndings, base } = draft;
-  const jsonError = looksLikeJson(text) ? validateJson(text) : undefined;
-  const hasConflict = value?.revision !== base?.revision;
-  const format = () =>
-    setDraft(path, { ...draft, text: JSON.stringify(JSON.parse(text), null, 2) });
-  const save = () =>
-    confirmSave({
-      path,
-      text: fromTextarea(text, lineEndings),
-      base,
-      onSaved: () => setDraft(path, undefined),
-    });
+export function Editor({ view, draft }: EditorProps) {
+  const { path, value, mayRead } = view;
+  const { text, base, status } = draft;
+  const isJson = looksLikeJson(text);
+  const jsonError = isJson ? validateJson(text) : undefined;
+  const isOutdated = value?.revision !== base?.revision;
+  const textareaRef = useRef<HTMLTextAreaElement>(null);
+  useLayoutEffect(() => textareaRef.current!.focus(), []);
+  // The editor stays until the view has caught up, or the next edit would begin at the old value.
+  const isFinished = status === 'saved' && (isOutdated || !mayRead);
+  useLayoutEffect(() => {
+    if (isFinished) setDraft(path, undefined);
+  }, [isFinished]);
+  const isSaveable = status === undefined && (base === undefined || hasUnsavedText(draft));
   return (
     <section class="card">
-      {hasConflict && <ConflictNotice view={view} draft={draft} />}
+      {isOutdated && status === undefined && <ConflictNotice view={view} draft={draft} />}
       <label>
         <span class="visually-hidden">New value of {path}</span>
         <textarea
+          ref={textareaRef}
           class="code"
           spellcheck={false}
+          readOnly={status !== undefined}
           rows={Math.min(30, Math.max(8, text.split('\n').length + 1))}
           value={text}
           onInput={({ currentTarget }) => setDraft(path, { ...draft, text: currentTarget.value })}
         />
       </label>
       <div class="buttons">
-        {looksLikeJson(text) && (
+        {isJson && (
           <p class="check" role="status">
             <Icon name={jsonError === undefined ? 'healthy' : 'risk'} />
             {jsonError ?? 'Valid JSON'}
           </p>
         )}
-        {looksLikeJson(text) && jsonError === undefined && (
-          <button type="button" class="quiet" onClick={format}>
+        {isJson && jsonError === undefined && status === undefined && (
+          <button
+            type="button"
+            class="quiet"
+            onClick={() => setDraft(path, { ...draft, text: formatJson(text) })}
+          >
             Format
           </button>
         )}
         <button type="button" onClick={() => setDraft(path, undefined)}>
-          {isChanged(draft) ? 'Discard' : 'Close'}
+          {hasUnsavedText(draft) ? 'Discard' : 'Close'}
         </button>
         <button
           type="button"
           class="main"
-          disabled={!canAct.value || hasConflict || (base !== undefined && !isChanged(draft))}
-          onClick={save}
+          disabled={!canAct.value || isOutdated || !isSaveable}
+          onClick={() => confirmSave(view, draft)}
         >
           Review and save
         </button>
@@ -105,41 +86,82 @@ export function Editor({ view, draft }: { readonly view: TreeView; readonly draf
   );
 }
 
-function ConflictNotice({ view, draft }: { readonly view: TreeView; readonly draft: Draft }) {
-  const { path, value } = view;
-  const author = formatActor(value?.actor ?? '') || 'Another client';
-  if (value === undefined) {
+function ConflictNotice({ view, draft }: EditorProps) {
+  const { path, value, mayRead } = view;
+  if (!mayRead)
     return (
-      <div class="error" role="alert">
-        <Icon name="risk" />
-        <p>
-          <b>{path} was deleted while you were editing.</b> Your draft has been kept.{' '}
-          <button type="button" onClick={() => setDraft(path, { ...draft, base: undefined })}>
-            Create it again
-          </button>
-        </p>
-      </div>
+      <Notice headline={`You do not have permission to read ${path}.`}>
+        Your draft has been kept.
+      </Notice>
     );
-  }
-  const { text = '', revision, version } = value;
+  if (value === undefined)
+    return (
+      <Notice headline={`${path} was deleted while you were editing.`}>
+        Your draft has been kept.{' '}
+        <button type="button" onClick={() => setDraft(path, { ...draft, base: undefined })}>
+          Create it again
+        </button>
+      </Notice>
+    );
+  const author = formatActor(value.actor) || 'Another client';
+  const changes = (
+    <StoredValue path={path} value={value}>
+      {(contents) => <Rebase path={path} value={value} draft={draft} contents={contents} />}
+    </StoredValue>
+  );
+  return draft.base === undefined ? (
+    <Notice headline={`${path} already exists.`} details={changes}>
+      Nothing was overwritten. This is its value:
+    </Notice>
+  ) : (
+    <Notice
+      headline={`${author} saved version ${value.version} while you were editing.`}
+      details={changes}
+    >
+      Nothing was overwritten. These are their changes:
+    </Notice>
+  );
+}
+
+interface NoticeProps {
+  readonly headline: string;
+  readonly children: ComponentChildren;
+  readonly details?: ComponentChildren;
+}
+
+function Notice({ headline, children, details }: NoticeProps) {
   return (
     <div class="error conflict" role="alert">
       <Icon name="risk" />
       <div>
         <p>
-          <b>
-            {author} saved version {version} while you were editing.
-          </b>{' '}
-          Nothing was overwritten. These are their changes:
+          <b>{headline}</b> {children}
         </p>
-        <DiffView before={draft.base?.text ?? ''} after={text} />
-        <button
-          type="button"
-          onClick={() => setDraft(path, { ...draft, base: { text, revision, version } })}
-        >
-          Continue from version {version}
-        </button>
+        {details}
       </div>
     </div>
+  );
+}
+
+interface RebaseProps {
+  readonly path: string;
+  readonly value: Value;
+  readonly draft: Draft;
+  readonly contents: Contents;
+}
+
+/** Shows the other client's changes. A draft without edits continues with that client's text. */
+function Rebase({ path, value: { revision, version }, draft, contents }: RebaseProps) {
+  const rebase = () =>
+    !hasUnsavedText(draft) && isEditable(contents)
+      ? beginDraft(path, { contents, revision, version })
+      : setDraft(path, { ...draft, base: { contents, revision, version } });
+  return (
+    <>
+      <DiffView before={draft.base?.contents ?? ''} after={contents} />
+      <button type="button" onClick={rebase}>
+        Continue from version {version}
+      </button>
+    </>
   );
 }

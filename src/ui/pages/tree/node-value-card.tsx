@@ -1,8 +1,7 @@
 /** Displays one node: its exact value, who wrote it and why, and its value history. */
 
-import { useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
 import { describeSize } from '../../../common/format/units.js';
+import { lastPathSegment, splitPath } from '../../../common/model/path.js';
 import type { TreeView, ValueVersion } from '../../../common/model/ui-views.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
@@ -12,35 +11,42 @@ import { Moment } from '../../components/time-display.js';
 import { formatActor } from '../../data/actor-name.js';
 import { buildHref, currentRoute } from '../../router.js';
 import { DiffView } from './diff-view.js';
-import {
-  confirmDelete,
-  confirmReplace,
-  confirmRestore,
-  fetchValue,
-  saveFile,
-  splitPath,
-  type Value,
-} from './node-actions.js';
-import { beginDraft, Editor, getDraft } from './node-editor.js';
-import { decodeUtf8, detectLineEndings, formatHexDump } from './value-text.js';
+import { beginDraft, getDraft } from './drafts.js';
+import { confirmReplace, type Value } from './node-actions.js';
+import { confirmDelete } from './node-delete.js';
+import { Editor } from './node-editor.js';
+import { StoredValue } from './stored-value.js';
+import { ValueHistory } from './value-history.js';
+import { type Contents, formatHexDump, isEditable } from './value-text.js';
 
-export function ValueCard({ view, value }: { readonly view: TreeView; readonly value: Value }) {
-  const { path, history } = view;
-  const { version, actor, time, reason, bytes, revision, mayRead } = value;
+interface ValueProps {
+  readonly view: TreeView;
+  readonly value: Value;
+}
+
+export function ValueCard({ view, value }: ValueProps) {
+  const { path, history, mayRead } = view;
+  const { version, actor, time, reason, bytes, revision } = value;
   const draft = getDraft(path);
-  const fullValue = useFullValue(path, value);
-  const isContainerOnly = bytes === 0 && history.length < 2 && view.children.length > 0;
+  const isContainerOnly = bytes === 0 && history.length < 2 && value.children > 0;
   if (isContainerOnly && draft === undefined)
     return <EmptyParentActions view={view} value={value} />;
-  const comparedVersion = history.find(
-    (entry) => String(entry.revision) === currentRoute.value.query.compare,
-  );
   return (
     <>
       <p class="metadata">
         Version {version}
-        {actor && <>, {formatActor(actor)}</>}, <Moment at={time} key={revision} />
-        {reason && <>, “{reason}”</>}, {describeSize(bytes)}
+        {actor && (
+          <>
+            , <bdi>{formatActor(actor)}</bdi>
+          </>
+        )}
+        , <Moment at={time} key={revision} />
+        {reason && (
+          <>
+            , “<bdi>{reason}</bdi>”
+          </>
+        )}
+        , {describeSize(bytes)}
       </p>
       <div class="value-layout">
         {draft !== undefined ? (
@@ -48,12 +54,9 @@ export function ValueCard({ view, value }: { readonly view: TreeView; readonly v
         ) : (
           <section class="card">
             {mayRead ? (
-              <ValueContents
-                view={view}
-                value={value}
-                fullValue={fullValue}
-                comparedVersion={comparedVersion}
-              />
+              <StoredValue path={path} value={value}>
+                {(contents) => <ValueContents view={view} value={value} contents={contents} />}
+              </StoredValue>
             ) : (
               <p>
                 You can see that this node exists, but do not have permission to read its value.
@@ -61,96 +64,84 @@ export function ValueCard({ view, value }: { readonly view: TreeView; readonly v
             )}
           </section>
         )}
-        <ValueHistory view={view} value={value} />
+        <ValueHistory view={view} />
       </div>
     </>
   );
 }
 
+/** Shows a path that has no node any more, but still has a value history. */
+export function DeletedNodeCard({ view }: { readonly view: TreeView }) {
+  const entry = findComparedVersion(view);
+  return (
+    <div class="value-layout">
+      <section class="card">
+        <p>
+          <b>
+            <bdi>{view.path}</bdi> was deleted.
+          </b>{' '}
+          Its history has the values that can be restored.
+        </p>
+        {entry !== undefined && <VersionDiff path={view.path} entry={entry} current="" />}
+      </section>
+      <ValueHistory view={view} />
+    </div>
+  );
+}
+
+const findComparedVersion = ({ history }: TreeView) =>
+  history.find(({ revision }) => String(revision) === currentRoute.value.query.compare);
+
 /** Shows only the actions for a node that has children but no value, as most parent nodes do. */
-function EmptyParentActions({ view, value }: { readonly view: TreeView; readonly value: Value }) {
+function EmptyParentActions({ view: { path }, value }: ValueProps) {
   if (!value.mayWrite) return null;
   return (
     <p class="buttons folder">
-      <ActionButton onClick={() => beginDraft(view.path, value, '')}>
+      <ActionButton onClick={() => beginDraft(path, { ...value, contents: '' })}>
         Write a value here
       </ActionButton>
-      <ActionButton onClick={() => confirmDelete(view)}>Delete</ActionButton>
+      <ActionButton onClick={() => confirmDelete(path, value)}>Delete</ActionButton>
     </p>
   );
 }
 
-/**
- * A node's complete value. The page data includes only short text values; binary or long values are
- * fetched separately.
- */
-interface FullValue {
-  readonly text: string | undefined;
-  readonly bytes: ArrayBuffer | undefined;
-}
-
-function useFullValue(path: string, value: Value): FullValue {
-  const { revision, text, mayRead } = value;
-  const fetchedValue = useSignal<
-    { readonly revision: number; readonly bytes: ArrayBuffer } | undefined
-  >(undefined);
-  const needsFetch = text === undefined && mayRead;
-  useEffect(() => {
-    if (!needsFetch) return;
-    void fetchValue(path).then(
-      (bytes) => {
-        fetchedValue.value = { revision, bytes };
-      },
-      () => {},
-    );
-  }, [path, revision, needsFetch]);
-  if (!needsFetch) return { text, bytes: undefined };
-  const bytes = fetchedValue.value?.revision === revision ? fetchedValue.value.bytes : undefined;
-  return { text: bytes && decodeUtf8(bytes), bytes };
-}
-
-interface ValueContentsProps {
-  readonly view: TreeView;
-  readonly value: Value;
-  readonly fullValue: FullValue;
-  readonly comparedVersion: ValueVersion | undefined;
-}
-
-function ValueContents({ view, value, fullValue, comparedVersion }: ValueContentsProps) {
+function ValueContents({ view, value, contents }: ValueProps & { readonly contents: Contents }) {
   const { path } = view;
-  const { text, bytes } = fullValue;
-  const hasMixedLineEndings = text !== undefined && detectLineEndings(text) === 'mixed';
+  const isText = typeof contents === 'string';
+  const comparedVersion = findComparedVersion(view);
   return (
     <>
       <div class="buttons actions">
-        {text !== undefined && <CopyButton text={text} description="the value" />}
-        <DownloadButton path={path} />
-        {value.mayWrite && (text === undefined || hasMixedLineEndings) && (
+        {isText && <CopyButton text={contents} description="the value" />}
+        <button type="button" class="quiet" onClick={() => download(path, contents)}>
+          Download
+        </button>
+        {value.mayWrite && !isEditable(contents) && (
           <FileButton
             text="Replace with a file"
             onFile={(file) => confirmReplace(path, value, file)}
           />
         )}
-        {value.mayWrite && <ActionButton onClick={() => confirmDelete(view)}>Delete</ActionButton>}
-        {value.mayWrite && text !== undefined && !hasMixedLineEndings && (
-          <ActionButton kind="main" onClick={() => beginDraft(path, value, text)}>
+        {value.mayWrite && (
+          <ActionButton onClick={() => confirmDelete(path, value)}>Delete</ActionButton>
+        )}
+        {value.mayWrite && isEditable(contents) && (
+          <ActionButton kind="main" onClick={() => beginDraft(path, { ...value, contents })}>
             Edit
           </ActionButton>
         )}
       </div>
-      {comparedVersion !== undefined && text !== undefined ? (
-        <VersionDiff path={path} entry={comparedVersion} text={text} />
-      ) : text !== undefined ? (
-        <ValueText text={text} />
-      ) : bytes === undefined ? (
-        <p class="faint">Loading …</p>
+      {comparedVersion !== undefined ? (
+        <VersionDiff path={path} entry={comparedVersion} current={contents} />
+      ) : isText ? (
+        <ValueText text={contents} />
       ) : (
         <>
           <p>The value is binary. First bytes:</p>
-          <pre class="value">{formatHexDump(bytes)}</pre>
+          <pre class="value">{formatHexDump(contents)}</pre>
         </>
       )}
-      {hasMixedLineEndings && (
+      {isText && !isEditable(contents) && (
         <p class="faint">
           This value has mixed line endings, which the editor would normalize. To change it, upload
           a file.
@@ -161,13 +152,21 @@ function ValueContents({ view, value, fullValue, comparedVersion }: ValueContent
   );
 }
 
+function download(path: string, contents: Contents): void {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(new Blob([contents]));
+  link.download = lastPathSegment(path);
+  link.click();
+  URL.revokeObjectURL(link.href);
+}
+
 /**
  * Displays a text value. Trailing whitespace is highlighted, because it can break values such as
  * port numbers, and is preserved when copied.
  */
 function ValueText({ text }: { readonly text: string }) {
   if (text === '') return <p class="faint">The value is empty.</p>;
-  const segments = text.split(/([ \t]+(?=\r?\n|$))/);
+  const segments = text.split(/((?<![ \t])[ \t]+(?=\r?\n|$))/);
   return (
     <pre class="value">
       {segments.map((segment, i) =>
@@ -186,16 +185,10 @@ function ValueText({ text }: { readonly text: string }) {
 interface VersionDiffProps {
   readonly path: string;
   readonly entry: ValueVersion;
-  readonly text: string;
+  readonly current: Contents;
 }
 
-function VersionDiff({ path, entry, text }: VersionDiffProps) {
-  const earlierText = useSignal<string | undefined>(undefined);
-  useEffect(() => {
-    void fetchValue(path, entry.revision).then((bytes) => {
-      earlierText.value = decodeUtf8(bytes) ?? '';
-    });
-  }, [path, entry.revision]);
+function VersionDiff({ path, entry, current }: VersionDiffProps) {
   return (
     <>
       <p class="sides">
@@ -206,74 +199,9 @@ function VersionDiff({ path, entry, text }: VersionDiffProps) {
           Current <a href={buildHref('tree', splitPath(path))}>Close</a>
         </span>
       </p>
-      {earlierText.value !== undefined && <DiffView before={earlierText.value} after={text} />}
+      <StoredValue path={path} value={entry}>
+        {(earlier) => <DiffView before={earlier} after={current} />}
+      </StoredValue>
     </>
-  );
-}
-
-function DownloadButton({ path }: { readonly path: string }) {
-  const download = async () =>
-    saveFile(new Blob([await fetchValue(path)]), splitPath(path).at(-1)!);
-  return (
-    <button type="button" class="quiet" onClick={download}>
-      Download
-    </button>
-  );
-}
-
-function ValueHistory({ view, value }: { readonly view: TreeView; readonly value: Value }) {
-  const { path, history } = view;
-  if (history.length === 0) return <aside class="history" />;
-  return (
-    <aside class="history">
-      <h2>History</h2>
-      <ol>
-        {history.map((entry) => {
-          const isCurrent = entry.revision === value.revision;
-          return (
-            <li key={entry.revision}>
-              <p>
-                <b>{entry.version}</b> {formatActor(entry.actor) || 'unknown'}{' '}
-                <span class="faint">
-                  <Moment at={entry.time} key={entry.revision} />
-                </span>
-              </p>
-              {entry.reason && <p class="faint">“{entry.reason}”</p>}
-              {isCurrent ? (
-                <p class="faint">current value</p>
-              ) : (
-                value.mayRead && (
-                  <p>
-                    <a
-                      href={buildHref('tree', splitPath(path), {
-                        compare: String(entry.revision),
-                      })}
-                    >
-                      Compare
-                      <span class="visually-hidden">
-                        {' '}
-                        version {entry.version} with the current value
-                      </span>
-                    </a>
-                    {value.mayWrite && (
-                      <ActionButton
-                        kind="link"
-                        onClick={() => void confirmRestore(path, value, entry)}
-                      >
-                        Restore<span class="visually-hidden"> version {entry.version}</span>
-                      </ActionButton>
-                    )}
-                  </p>
-                )
-              )}
-            </li>
-          );
-        })}
-      </ol>
-      <p class="faint">
-        Older versions are not retained, and those that a program replaced within ten seconds may be
-        omitted.
-      </p>
-    </aside>
   );
 }

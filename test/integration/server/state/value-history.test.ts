@@ -2,13 +2,14 @@
  * Tests the value history: a value that a person set remains available after it is overwritten or
  * deleted, while values that a program rewrites constantly are not retained.
  */
+
 import { describe, expect, it } from 'vitest';
 import { AUTHOR_CHARACTERS_MAX } from '../../../../src/common/codec/limits.js';
 import { asRevision } from '../../../../src/common/model/id-types.js';
 import { toNamespaceRoot } from '../../../../src/common/model/namespace.js';
+import { VALUE_HISTORY_PATH_BYTES_MAX } from '../../../../src/common/model/value-history-limits.js';
 import {
   VALUE_HISTORY_BYTES_MAX,
-  VALUE_HISTORY_PATH_BYTES_MAX,
   VALUE_HISTORY_PER_PATH_MAX,
   VALUE_HISTORY_SHORT_LIVED_MAX,
   VALUE_HISTORY_STABLE_MS,

@@ -238,3 +238,24 @@ test('a service that lost an instance is flagged in every view, even without an 
     ]
   `);
 });
+
+test.each([
+  ['nothing', undefined, 200],
+  ['a write', ['PUT', 'a/b', 'new'], 412],
+  ['a creation', ['PUT', 'a/b/c', ''], 412],
+  ['a deletion', ['DELETE', 'a/b'], 412],
+] as const)(
+  'a delete on the revision of a subtree summary detects what changed below it: %s',
+  async (name, change, status) => {
+    const root = `subtree-${name.replace(' ', '-')}`;
+    await send('PUT', `nodes/${root}/a/b?parents=true`, 'old');
+    const { subtree } = await fetchView('tree', `path=/${root}&subtree=true&find=absent`);
+    expect(subtree).toMatchObject({ nodes: 3, children: 1, values: 1, isRestorable: true });
+    await send('PUT', `nodes/${root}-sibling`, '');
+    if (change !== undefined) await send(change[0], `nodes/${root}/${change[1]}`, change[2]);
+    const url = `${baseUrl}/api/v1/nodes/${root}`;
+    const query = `recursive=true&unchangedSince=${subtree!.revision}`;
+    expect((await fetch(`${url}?${query}`, { method: 'DELETE' })).status).toBe(status);
+    expect((await fetch(url)).status).toBe(status === 200 ? 404 : 200);
+  },
+);

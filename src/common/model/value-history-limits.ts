@@ -1,0 +1,27 @@
+/** The size limits of the value history that decide whether a deleted value can be restored. */
+
+/**
+ * Maximum size of the value history of one path, including per-value overhead: a quarter of the
+ * largest node.
+ */
+export const VALUE_HISTORY_PATH_BYTES_MAX = 256 * 1024;
+/**
+ * Maximum bytes that one change may add to the value history. Evicting small entries to make room
+ * for that much takes about 10 ms.
+ */
+export const VALUE_HISTORY_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
+
+/** An allowance for what an entry holds besides the value: its author, reason, ACL and overhead. */
+const METADATA_BYTES = 4 * 1024;
+
+/**
+ * Returns whether the history has room for values of these sizes when one change deletes them. It
+ * errs towards false.
+ */
+export function fitsValueHistory(sizes: readonly number[]): boolean {
+  const entrySizes = sizes.map((bytes) => bytes + METADATA_BYTES);
+  return (
+    entrySizes.every((bytes) => bytes <= VALUE_HISTORY_PATH_BYTES_MAX) &&
+    entrySizes.reduce((sum, bytes) => sum + bytes, 0) <= VALUE_HISTORY_CHANGE_BYTES_MAX
+  );
+}

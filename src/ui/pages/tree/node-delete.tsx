@@ -1,0 +1,141 @@
+/**
+ * The dialogs that delete a node or a subtree. The member counts what they remove, and refuses the
+ * delete if that has changed.
+ */
+import { asSentence } from '../../../common/format/sentence-case.js';
+import { describeSize } from '../../../common/format/units.js';
+import { lastPathSegment, splitPath } from '../../../common/model/path.js';
+import type { SubtreeSummary, TreeView } from '../../../common/model/ui-views.js';
+import {
+  VALUE_HISTORY_CHANGE_BYTES_MAX,
+  VALUE_HISTORY_PATH_BYTES_MAX,
+} from '../../../common/model/value-history-limits.js';
+import { clusterName } from '../../components/actions.js';
+import { formatCommand } from '../../components/cli-command.js';
+import {
+  type ConfirmDialogSpec,
+  replaceConfirmDialog,
+  showConfirmDialog,
+} from '../../components/confirm-dialog.js';
+import type { Toast } from '../../components/toasts.js';
+import { UI_ACTOR } from '../../data/actor-name.js';
+import { ApiError, request } from '../../data/api-client.js';
+import { formatCount } from '../../format/number-format.js';
+import { renderInlineCode } from '../../layout/error-banners.js';
+import { buildHref, currentRoute, navigate, withQuery } from '../../router.js';
+import type { Value } from './node-actions.js';
+import { nodeApiPath } from './stored-value.js';
+
+export function confirmDelete(path: string, value: Value): void {
+  if (value.children > 0) confirmDeleteSubtree(path, value);
+  else confirmDeleteLeaf(path, value);
+}
+
+function confirmDeleteLeaf(path: string, value: Value): void {
+  const { version, revision, bytes, isRestorable } = value;
+  showConfirmDialog({
+    title: `Delete ${path} in ${clusterName()}?`,
+    body: <p>{describeRestore({ values: bytes > 0 ? 1 : 0, isRestorable })}</p>,
+    isDestructive: true,
+    command: ({ reason }) =>
+      formatCommand(['tree', 'remove', path], { 'if-version': String(version), reason }),
+    button: `Delete ${lastPathSegment(path)}`,
+    execute: ({ reason }) =>
+      deleteNode(path, value, { query: { reason }, headers: { 'if-match': `"${revision}"` } }),
+  });
+}
+
+function confirmDeleteSubtree(path: string, value: Value): void {
+  const name = lastPathSegment(path);
+  const counting: ConfirmDialogSpec = {
+    title: `Delete ${path} and its subtree in ${clusterName()}?`,
+    body: <p class="faint">Counting its nodes …</p>,
+    confirmText: name,
+    isDestructive: true,
+    command: ({ reason }) => formatCommand(['tree', 'remove', '-r', path], { reason }),
+    button: `Delete ${name} and its subtree`,
+  };
+  const toDialog = (subtree: SubtreeSummary): ConfirmDialogSpec => {
+    const dialog: ConfirmDialogSpec = {
+      ...counting,
+      body: <SubtreePreview subtree={subtree} />,
+      execute: ({ reason }) => {
+        const query = { reason, recursive: 'true', unchangedSince: String(subtree.revision) };
+        return deleteNode(path, value, { query }).catch(async (error: ApiError) => {
+          if (error.code !== 'BAD_VERSION') throw error;
+          await loadPreview(dialog);
+          throw new ApiError(error.code, 'The subtree has changed: review it again.', false);
+        });
+      },
+    };
+    return dialog;
+  };
+  const toFailedDialog = ({ message }: Error): ConfirmDialogSpec => ({
+    ...counting,
+    body: <p role="alert">It cannot be deleted here. {renderInlineCode(asSentence(message))}</p>,
+  });
+  const loadPreview = async (dialog: ConfirmDialogSpec) =>
+    replaceConfirmDialog(dialog, await fetchSubtree(path).then(toDialog, toFailedDialog));
+  showConfirmDialog(counting);
+  void loadPreview(counting);
+}
+
+async function fetchSubtree(path: string): Promise<SubtreeSummary> {
+  const { namespace } = currentRoute.peek().query;
+  // The time makes the query unique, so that the member does not respond from its view cache.
+  const query = { path, subtree: 'true', namespace, time: String(Date.now()) };
+  const view: TreeView = await (await request(withQuery('views/tree', query))).json();
+  return view.subtree!;
+}
+
+function SubtreePreview({ subtree }: { readonly subtree: SubtreeSummary }) {
+  const { nodes, children, firstNames } = subtree;
+  const unnamedCount = children - firstNames.length;
+  return (
+    <>
+      <p>
+        <b>{formatCount(nodes, 'node')} will be deleted.</b> It has{' '}
+        {formatCount(children, 'child', 'children')}
+        {firstNames.map((name, i) => (
+          <span key={name}>
+            {i === 0 ? ': ' : ', '}
+            <bdi>{name}</bdi>
+          </span>
+        ))}
+        {unnamedCount > 0 && ` and ${formatCount(unnamedCount, 'other')}`}.
+      </p>
+      <p>{describeRestore(subtree)}</p>
+    </>
+  );
+}
+
+function describeRestore({
+  values,
+  isRestorable,
+}: Pick<SubtreeSummary, 'values' | 'isRestorable'>) {
+  if (values === 0) return 'No value is lost, and empty nodes have no history to restore.';
+  if (!isRestorable)
+    return `Treat this as permanent. The value history keeps at most ${describeSize(VALUE_HISTORY_PATH_BYTES_MAX)} for a node, and ${describeSize(VALUE_HISTORY_CHANGE_BYTES_MAX)} for one deletion.`;
+  const subject = values === 1 ? 'The value' : `Each of the ${formatCount(values, 'value')}`;
+  return `${subject} can be restored on the page of its node, for as long as its history is retained.`;
+}
+
+interface DeleteOptions {
+  readonly query: Record<string, string>;
+  readonly headers?: Record<string, string>;
+}
+
+async function deleteNode(
+  path: string,
+  { bytes, isRestorable }: Value,
+  { query, headers = {} }: DeleteOptions,
+): Promise<Toast> {
+  const url = nodeApiPath(path, { actor: UI_ACTOR, ...query });
+  const { nodes } = await (await request(url, { method: 'DELETE', headers })).json();
+  navigate(buildHref('tree', splitPath(path).slice(0, -1)));
+  const viewHistory = () => navigate(buildHref('tree', splitPath(path)));
+  return {
+    text: `${formatCount(Number(nodes), 'node')} deleted: ${path}.`,
+    ...(bytes > 0 && isRestorable && { action: { text: 'View history', onClick: viewHistory } }),
+  };
+}
