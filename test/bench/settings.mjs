@@ -17,8 +17,9 @@ const FULL = {
   idleSeconds: 12,
   nodes: [200_000],
   catalogs: [500, 5000],
-  /** Maximum number of times that `growth` repeats a read. */
+  /** Maximum number of times that `growth` and `ui-pages` repeat a read. */
   repeats: 3,
+  uiCatalog: { instances: 2000, services: 300 },
   services: 100,
   subscribers: 1000,
   followed: 1000,
@@ -62,6 +63,7 @@ const QUICK = {
   nodes: [2000],
   catalogs: [20, 200],
   repeats: 0,
+  uiCatalog: { instances: 40, services: 5 },
   services: 5,
   subscribers: 20,
   followed: 20,

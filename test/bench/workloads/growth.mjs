@@ -116,7 +116,7 @@ function register({ client, members: [member] }, i) {
 }
 
 /** Restarts the member, and waits until the work that follows a start is done. */
-async function restart(system) {
+export async function restart(system) {
   await system.restart(system.members[0]);
   const [member] = system.members;
   await change(member);
@@ -135,7 +135,8 @@ function change({ consulAddress }) {
   return send(`${consulAddress}/v1/agent/service/register`, service);
 }
 
-async function measureRead(system, { table, target }, repeats) {
+/** Returns the member's usage for the first run of a read, and the least CPU time of its repeats. */
+export async function measureRead(system, { table, target }, repeats) {
   const [member] = system.members;
   const fromMs = monotonicMs();
   const samples = [];

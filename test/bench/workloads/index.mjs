@@ -25,6 +25,7 @@ import { removal } from './removal.mjs';
 import { sdkClients } from './sdk-clients.mjs';
 import { sdkSet } from './sdk-set.mjs';
 import { storm } from './storm.mjs';
+import { uiPages } from './ui-pages.mjs';
 import { unarySet } from './unary.mjs';
 import { zkIdle } from './zk-idle.mjs';
 import { zkSet } from './zk-load.mjs';
@@ -43,6 +44,7 @@ export const WORKLOADS = [
   deploy,
   estate,
   growth,
+  uiPages,
   churn,
   million,
   memberCrash,
