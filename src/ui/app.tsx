@@ -15,7 +15,6 @@ import { SignIn } from './layout/sign-in.js';
 import { Tabs, TopBar } from './layout/top-bar.js';
 import { EventsPage } from './pages/events-page.js';
 import { issueCount, OverviewPage } from './pages/overview-page.js';
-import { SearchPage } from './pages/search-page.js';
 import { ServicesPage } from './pages/services/service-list-page.js';
 import { buildHref, currentRoute, type Page } from './router.js';
 
@@ -23,6 +22,7 @@ const ClusterPage = lazy(async () => (await import('./pages/cluster-page.js')).C
 const DocsPage = lazy(async () => (await import('./pages/docs-page.js')).DocsPage);
 const HostPage = lazy(async () => (await import('./pages/hosts/host-page.js')).HostPage);
 const HostsPage = lazy(async () => (await import('./pages/hosts/host-list-page.js')).HostsPage);
+const SearchPage = lazy(async () => (await import('./pages/search-page.js')).SearchPage);
 const ServicePage = lazy(
   async () => (await import('./pages/services/service-detail-page.js')).ServicePage,
 );
@@ -40,7 +40,7 @@ const PAGE_TITLES: Readonly<Record<Page, string>> = {
 };
 
 export function App() {
-  const { page, names } = currentRoute.value;
+  const { page, names, query } = currentRoute.value;
   const routePath = [page, ...names].join('/');
   const cluster = frame.value?.cluster;
   const customTitle = pageTitleOverride.value;
@@ -54,8 +54,11 @@ export function App() {
       issueCountPrefix + [pageTitle, cluster, 'Rollcall'].filter(Boolean).join(' · ');
     showIcon(issueTotal > 0);
   }, [routePath, customTitle, cluster, issueTotal]);
-  // Scroll to the top when the route changes, but not when the current view updates.
-  useLayoutEffect(() => scrollTo(0, 0), [routePath]);
+  // Scroll to the top when the route or the page of a list changes, but not when the current view updates.
+  useLayoutEffect(
+    () => scrollTo(0, 0),
+    [routePath, query.from, query.before, query.after, query.list],
+  );
   useFocusOnNavigation(routePath);
   // Without a leader, the member serves its last known state, which may be stale.
   const isStale = frame.value !== undefined && !(isLive.value && frame.value.leaderlessSince === 0);

@@ -4,6 +4,7 @@
  * untrusted, so each segment is encoded separately.
  */
 import { computed, signal } from '@preact/signals';
+import { useLayoutEffect } from 'preact/hooks';
 
 const PAGES = [
   'overview',
@@ -71,11 +72,34 @@ export function buildHref(page: Page, names: readonly string[] = [], query: Quer
 
 const hash = signal(location.hash);
 addEventListener('hashchange', () => {
+  if (!confirmLeaving()) history.pushState(null, '', hash.peek());
   // Every write goes to the route's namespace. A reload ensures that no open dialog, Undo button or
   // cached view of one namespace acts on another.
-  if (getNamespace(location.hash) === getNamespace(hash.peek())) hash.value = location.hash;
-  else location.reload();
+  else if (getNamespace(location.hash) !== getNamespace(hash.peek())) location.reload();
+  else hash.value = location.hash;
 });
+
+/** The question that the user must confirm before leaving the current route, if there is one. */
+let leaveWarning: string | undefined;
+addEventListener('beforeunload', (event) => {
+  if (leaveWarning !== undefined) event.preventDefault();
+});
+
+function confirmLeaving(): boolean {
+  if (leaveWarning !== undefined && !confirm(leaveWarning)) return false;
+  leaveWarning = undefined;
+  return true;
+}
+
+/** Asks before the user leaves the route or closes the tab, as long as `warning` is set. */
+export function useLeaveWarning(warning: string | undefined): void {
+  useLayoutEffect(() => {
+    leaveWarning = warning;
+    return () => {
+      leaveWarning = undefined;
+    };
+  }, [warning]);
+}
 
 /** Sets the route before the first render, without the reload that a namespace change causes. */
 export function setInitialRoute(href: string): void {

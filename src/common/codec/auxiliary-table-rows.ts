@@ -262,6 +262,7 @@ const ROW_CODECS: {
       },
       actor: ANY_TEXT,
       actorReason: TEXT,
+      host: trailing(HOST_NAME),
     }),
   ],
   audit: [

@@ -152,6 +152,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     reason: TEXT,
     until: COUNT,
     force: MARKER,
+    overrideRevision: trailing(COUNT),
   },
   deleteTree: { path: PATH, by: field.AUDIT_INFO },
   setAcl: { path: PATH, version: VERSION, acl: ACL },
@@ -202,7 +203,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   cancel: {},
   announceHost: { host: HOST_NAME, agentId: AGENT_ID, address: field.ADDRESS, ...AGENT_REPORT },
   drainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT, until: COUNT, force: FLAG },
-  undrainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT },
+  undrainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT, overrideRevision: trailing(COUNT) },
   removeHost: { host: HOST_NAME, actor: TEXT, reason: TEXT },
   expireHost: { root: FULL_PATH, host: HOST_NAME },
   updateRelease: {

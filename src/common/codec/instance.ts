@@ -321,11 +321,13 @@ export function decodeHostPort(
 /** The fields that decide which host an instance belongs to. */
 export type InstanceLocation = Pick<InstanceSpec, 'host' | 'address'>;
 
-/** Decodes only the host and the address. Returns undefined if the data is not an instance. */
-export function decodeLocation(data: Uint8Array): InstanceLocation | undefined {
+/** Decodes only the host, address and port. Returns undefined if the data is not an instance. */
+export function decodeLocation(
+  data: Uint8Array,
+): (InstanceLocation & Pick<InstanceSpec, 'port'>) | undefined {
   const json = parseObject(data);
   const hostPort = json && readHostPort(json);
-  return hostPort && { host: parseHostName(json!.host), address: hostPort.address };
+  return hostPort && { host: parseHostName(json!.host), ...hostPort };
 }
 
 function parseHostName(value: unknown): string {

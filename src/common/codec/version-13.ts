@@ -1,6 +1,7 @@
 /**
  * Rewrites commands for a cluster at version 13, whose members may be unable to decode a check's
- * `recheckRevision`. Clients send that field without knowing the cluster's version.
+ * `recheckRevision` or a command's `overrideRevision`. Clients send those fields without knowing the
+ * cluster's version.
  */
 import { RECHECK_VERSION } from '../model/cluster-version.js';
 import type { CommandBody, CommandKind } from '../model/command.js';
@@ -16,11 +17,17 @@ const REPORTING_KINDS: ReadonlySet<CommandKind> = new Set([
   'putCheck',
 ]);
 
+const OVERRIDE_KINDS: ReadonlySet<CommandKind> = new Set(['setOverride', 'undrainHost']);
+
 /** Returns a valid encoded body without the fields that the cluster version does not have. */
 export function downgradeBody(kind: CommandKind, body: Uint8Array, version: number): Uint8Array {
-  if (version >= RECHECK_VERSION || !REPORTING_KINDS.has(kind)) return body;
+  if (version >= RECHECK_VERSION || !(REPORTING_KINDS.has(kind) || OVERRIDE_KINDS.has(kind)))
+    return body;
   const decoded = decodeBody(kind, new ByteReader(body));
-  const downgraded = withoutRechecks(decoded);
+  const downgraded =
+    'overrideRevision' in decoded
+      ? { ...decoded, overrideRevision: undefined }
+      : withoutRechecks(decoded);
   return downgraded === decoded ? body : encodeBody(downgraded);
 }
 

@@ -17,6 +17,7 @@ import {
   type PrimaryChangeEvent,
   type RegionChangeEvent,
 } from '../model/cluster-events.js';
+import { getHostName } from '../model/hosts.js';
 import type { Instance } from '../model/instance.js';
 import type { AuditView, MemberEvents } from '../rpc/response-views.js';
 import { describeActor } from './actors.js';
@@ -413,8 +414,10 @@ function describeBulkChange(bulkChange: AnnotatedBulkChange): string {
   const span = describeSpan(until - time);
   const subject =
     bulkChange.count === 1 ? names[0] : `${atLeast}${bulkChange.count} instances${span}`;
+  const matches = bulkChange.count > 1 ? bulkChange.matches : undefined;
+  const including = matches === undefined ? '' : `, including ${matches.join(', ')}`;
   const common = describeCommon(bulkChange);
-  return common === '' ? `${subject}` : `${subject}: ${common}`;
+  return `${subject}${including}${common && `: ${common}`}`;
 }
 
 /**
@@ -475,7 +478,7 @@ export type ReadInstances = (service: string) => Promise<readonly Instance[]>;
 /** Functions that read an instance's zone, host and version, by attribute name. */
 const ATTRIBUTE_GETTERS = {
   zone: ({ zone }: Instance) => zone,
-  host: ({ address }: Instance) => address,
+  host: getHostName,
   version: ({ tags }: Instance) => tags.version,
 } as const;
 

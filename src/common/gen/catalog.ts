@@ -370,6 +370,13 @@ export interface SetOverrideRequest {
   readonly until: number;
   /** If true, drains the instance even if it is the last capacity of its service. */
   readonly force: boolean;
+  /**
+   * If set, the request fails with BAD_VERSION unless this is the `revision` of the instance's own
+   * override, or 0 if it has none. Cluster versions before 14 ignore it.
+   */
+  readonly overrideRevision: number | undefined;
+  /** Name of the oneof field that is set. */
+  readonly overrideRevisionSet?: 'overrideRevision';
 }
 
 export interface SetOverrideResponse {
@@ -381,6 +388,13 @@ export interface RemoveOverrideRequest {
   readonly id: string;
   readonly actor: string;
   readonly reason: string;
+  /**
+   * If set, the request fails with BAD_VERSION unless this is the `revision` of the instance's own
+   * override. It succeeds if there is none. Cluster versions before 14 ignore it.
+   */
+  readonly overrideRevision: number | undefined;
+  /** Name of the oneof field that is set. */
+  readonly overrideRevisionSet?: 'overrideRevision';
 }
 
 export interface RemoveOverrideResponse {
@@ -516,6 +530,13 @@ export interface UndrainHostRequest {
   readonly host: string;
   readonly actor: string;
   readonly reason: string;
+  /**
+   * If set, the request fails with BAD_VERSION unless this is the `revision` of the host's drain.
+   * It succeeds if there is none. Cluster versions before 14 ignore it.
+   */
+  readonly overrideRevision: number | undefined;
+  /** Name of the oneof field that is set. */
+  readonly overrideRevisionSet?: 'overrideRevision';
 }
 
 export interface UndrainHostResponse {

@@ -343,6 +343,8 @@ export interface EventsRequest {
    * instance's latest deregistration, and omits the other instances that left with it.
    */
   readonly instance: string;
+  /** Part of the name of an instance or of a host. If set, bulk changes have `matches`. */
+  readonly find: string;
 }
 
 /**
@@ -385,6 +387,8 @@ export interface BulkChangeEvent {
    * of each service are retained, so `count` may be too low.
    */
   readonly partial: boolean;
+  /** The first few affected instances that match the request's `find`, as "service/id on host". */
+  readonly matches: readonly string[];
 }
 
 /**

@@ -103,6 +103,12 @@ export interface TrafficRow {
   /** Peak number of clients that reported within one minute. Not tracked (0) for per-instance rows. */
   readonly callers: number;
   readonly times: CallTimes | undefined;
+  /**
+   * Per-service rows only. When the first and the last report of the window arrived, in Unix
+   * milliseconds. A report covers the 10 seconds before it.
+   */
+  readonly firstReportTime: number;
+  readonly lastReportTime: number;
   /** Name of the oneof field that is set. */
   readonly medianMsKnown?: 'medianMs';
   /** Name of the oneof field that is set. */

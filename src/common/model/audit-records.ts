@@ -87,6 +87,8 @@ export interface Departure {
   readonly actor: string;
   /** The operator's reason, how the server failed, or `TOKEN_EXPIRED`. */
   readonly actorReason: string;
+  /** The instance's host. Absent if it has no name, and in records before cluster version 14. */
+  readonly host?: string | undefined;
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 import { groupBy } from '../lib/collections/group-by.js';
 import { CallTimes, type CallTimesRow } from '../lib/latency-histogram.js';
-import { CALLS_ROWS_MAX } from './limits.js';
+import { CALL_REPORT_MS, CALLS_ROWS_MAX } from './limits.js';
 
 export interface ServiceReport {
   readonly service: string;
@@ -110,6 +110,33 @@ export function listBusiestTrends(trends: Iterable<CallTrend>): CallTrend[] {
     .map(({ trend }) => trend);
 }
 
+/** When the first and the last of some reports arrived, in milliseconds. Both are 0 if unknown. */
+export interface ReportSpan {
+  readonly firstReportTime: number;
+  readonly lastReportTime: number;
+}
+
+export function mergeReportSpans(a: ReportSpan, b: ReportSpan = a): ReportSpan {
+  return {
+    firstReportTime: Math.min(a.firstReportTime, b.firstReportTime),
+    lastReportTime: Math.max(a.lastReportTime, b.lastReportTime),
+  };
+}
+
+const MINUTE_MS = 60_000;
+
+/**
+ * Returns the time that the reports of this minute and the previous one cover, which turns their
+ * counts into rates. A report covers the interval before it. Once reports stop, the rates decay.
+ */
+export function getRateWindowMs(
+  { firstReportTime, lastReportTime }: ReportSpan,
+  now: number,
+): number {
+  const end = now - lastReportTime < CALL_REPORT_MS ? lastReportTime : now;
+  return Math.min(end - firstReportTime + CALL_REPORT_MS, MINUTE_MS + (now % MINUTE_MS));
+}
+
 export interface CallStatsRow {
   /**
    * The service name or instance id. Empty for an aggregate of several instances, and for a
@@ -121,6 +148,8 @@ export interface CallStatsRow {
   /** The highest number of callers that reported in any single minute. */
   readonly callers: number;
   readonly times: CallTimesRow;
+  /** Only the row of a service has it. */
+  readonly reportSpan?: ReportSpan | undefined;
 }
 
 export interface CallStatsResponse {

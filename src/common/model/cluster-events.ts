@@ -63,6 +63,8 @@ export interface BulkChangeEvent {
   readonly count: number;
   /** The first few affected instances, as "service/id". */
   readonly names: readonly string[];
+  /** The first few instances that match a search, as "service/id on host". */
+  readonly matches?: readonly string[];
   /**
    * The number of instances from which the common attributes were computed. Very large groups are
    * sampled.

@@ -27,6 +27,7 @@ const VERSION_FEATURES: readonly string[] = [
     'removing an issuer removes its role bindings; ' +
     'a drain that leaves only a canary needs --force; ' +
     'a restored instance has its own timeout; ' +
+    'a drain or undrain can be conditional, and a departure names its host; ' +
     'a former primary stays superseded without a record; ' +
     'an undrained instance waits for a new result of its checks',
 ];
@@ -39,6 +40,9 @@ export const RECHECK_VERSION = 14;
 
 /** The cluster version from which a drain that leaves only a canary needs confirmation. */
 export const CANARY_GUARD_VERSION = 14;
+
+/** The cluster version from which a departure records the host of its instance. */
+export const DEPARTURE_HOST_VERSION = 14;
 
 /** The cluster version from which a restored session keeps its timeout, and leaves suspects. */
 export const RESTORED_TIMEOUT_VERSION = 14;

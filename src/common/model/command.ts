@@ -251,6 +251,8 @@ export interface SetOverride extends InstanceRef {
   readonly until: number;
   /** If set, a drain may take the last capacity of the service. */
   readonly force?: true | undefined;
+  /** If set, the command changes only an override with this revision. 0 stands for none. */
+  readonly overrideRevision?: number | undefined;
 }
 
 /**

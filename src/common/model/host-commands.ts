@@ -26,6 +26,8 @@ export interface DrainHost extends ChangeAuthor {
 export interface UndrainHost extends ChangeAuthor {
   readonly kind: 'undrainHost';
   readonly host: string;
+  /** If set, the command lifts only a drain with this revision. */
+  readonly overrideRevision?: number | undefined;
 }
 
 /** Removes the record of a host that has no running agent, and with it the host's drain. */

@@ -8,6 +8,7 @@ import type { CallTrend } from './call-stats.js';
 import type { HealthCheck } from './health-check.js';
 import type { Host, HostState } from './hosts.js';
 import type { DisplayState, Instance } from './instance.js';
+import type { Override } from './node.js';
 import type { PrimaryStatus } from './primary.js';
 import type { ImportState } from './regions.js';
 import type { ReleaseView } from './release.js';
@@ -60,6 +61,19 @@ export interface ViewMetadata {
 
 interface WithViewMetadata {
   readonly frame: ViewMetadata;
+}
+
+/** The position of a page in its list. */
+export interface PagePosition {
+  /** The number of rows before this page. */
+  readonly from: number;
+  /** The number of rows on all pages. */
+  readonly matching: number;
+}
+
+/** Up to 200 rows of a list. */
+export interface ListPage<Row> extends PagePosition {
+  readonly rows: readonly Row[];
 }
 
 export interface HealthIssue {
@@ -150,6 +164,7 @@ export interface OverviewView extends WithViewMetadata {
   readonly failureTolerance: string;
   /** Up to 50 events of the last 15 minutes, newest first. */
   readonly events: readonly EventRow[];
+  readonly totalEvents: number;
   /**
    * A sentence that says what is hidden from the viewer and which role can see it. Empty if nothing
    * is hidden.
@@ -174,14 +189,10 @@ export interface ServiceRow extends InstanceStateCounts, ServiceHealth {
 }
 
 /**
- * The service list view. Query parameters: `find`, `problems=true`, `order` (problems, name, calls,
- * failed) and `from`.
+ * The service list view. Query parameters: `find`, `problems=true`, `state` (a key of
+ * `InstanceStateCounts`), `order` (problems, name, calls, failed) and `from`.
  */
-export interface ServicesView extends WithViewMetadata {
-  /** The matching services, at most 200. */
-  readonly rows: readonly ServiceRow[];
-  /** The number of services that match the query. */
-  readonly matching: number;
+export interface ServicesView extends WithViewMetadata, ListPage<ServiceRow> {
   /** The total number of services. */
   readonly all: number;
   /** Similar service names to suggest when nothing matches. */
@@ -230,17 +241,13 @@ export interface InstanceRow
   readonly isSuspect: boolean;
   readonly version: string;
   readonly joined: number;
+  readonly incarnation: number;
+  /** The name of its `InstanceGroup`. Empty unless the query has `group`. */
+  readonly group: string;
   /** The owning session's id, or 0 for a static instance. */
   readonly session: number;
-  /** The operator override in force, if any. An `until` of 0 means that it never expires. */
-  readonly override?: {
-    readonly action: 'drain' | 'block';
-    readonly until: number;
-    readonly actor: string;
-    readonly reason: string;
-    /** Set if it is the drain of this host. */
-    readonly host?: string;
-  };
+  /** The operator override in force, if any. */
+  readonly override?: Override;
   /** The cluster's decision about the instance's claim to the primary role, if it has one. */
   readonly primary?: PrimaryStatus;
   /** Sentences that say whether it receives traffic, and what changes that. */
@@ -250,6 +257,17 @@ export interface InstanceRow
   /** Maintenance mode and all failing checks, each with the start of its output. */
   readonly failures?: readonly string[];
   readonly calls?: CallStatsSummary;
+}
+
+/** The instances of a service that share a zone, version or host, on whichever page they are. */
+export interface InstanceGroup extends PagePosition {
+  /** Empty for the instances that lack the property. */
+  readonly name: string;
+  /** These two counts ignore the filters. */
+  readonly instances: number;
+  readonly up: number;
+  /** The instances that match the filters and have no override. */
+  readonly drainableIds: readonly string[];
 }
 
 export interface DepartedInstanceRow {
@@ -293,17 +311,25 @@ export interface SubscriberRow {
 }
 
 /**
- * The detail view of one service. Query parameters: `find`, `state`, `tag`, `zone`, `from` and
- * `links=true`.
+ * The detail view of one service. Query parameters: `find`, `state`, `tag`, `zone`, `group`, `from`,
+ * `open` (an instance ID), `links=true` and `names=true`.
  */
-export interface ServicePageView extends WithViewMetadata {
+export interface ServicePageView extends WithViewMetadata, PagePosition {
   readonly regions?: RegionsPanel;
   readonly service: ServiceRow;
   /** Present if the query has `graphs=true`. */
   readonly graphs?: ServiceGraphs;
-  /** Up to 200 instances. Unhealthy instances come first, and the rest are sorted by id. */
+  /** Up to 200 instances, sorted by group, then unhealthy ones first, then by ID. */
   readonly instances: readonly InstanceRow[];
-  readonly matching: number;
+  /** The instance that `open` names, if it is registered but not among `instances`. */
+  readonly opened?: InstanceRow;
+  /** With `group`: the groups of the listed instances, and all others unless there are many. */
+  readonly groups?: readonly InstanceGroup[];
+  /** With `names=true`: the matching instances of all pages. */
+  readonly names?: readonly Pick<Instance, 'id' | 'url'>[];
+  /** The first 200 blocked IDs, and the number of all. */
+  readonly blocks: readonly { readonly id: string; readonly override: Override }[];
+  readonly totalBlocks: number;
   /** Whether the unlisted suspects and the copies receive traffic: a text for up to 200 of them. */
   readonly otherTraffic?: readonly string[];
   /** The instances that departed in the last 15 minutes, newest first, each listed once. */
@@ -343,11 +369,11 @@ export interface HostRow extends Omit<Host, 'instances'> {
   readonly failure: string;
 }
 
-/** The host list. Query parameters: `find` (a host, address or service) and `from`. */
-export interface HostsView extends WithViewMetadata {
-  /** Up to 200 matching hosts, unhealthy ones first. */
-  readonly rows: readonly HostRow[];
-  readonly matching: number;
+/**
+ * The host list, unhealthy hosts first. Query parameters: `find` (a host, address or service) and
+ * `from`.
+ */
+export interface HostsView extends WithViewMetadata, ListPage<HostRow> {
   readonly all: number;
 }
 
@@ -360,8 +386,8 @@ export interface HostInstanceRow
   readonly maintenance: string;
 }
 
-/** The view of one host. Query parameter: `name`. */
-export interface HostView extends WithViewMetadata {
+/** The view of one host. Query parameters: `name` and `from`. */
+export interface HostView extends WithViewMetadata, PagePosition {
   readonly host: HostRow;
   /** Up to 200 instances, unhealthy ones first. */
   readonly instances: readonly HostInstanceRow[];
@@ -437,8 +463,8 @@ export interface TreeView extends WithViewMetadata {
 }
 
 /**
- * The event list view, with up to 200 events per page. Query parameters: `kind` (people, instances,
- * members), `find`, and `before` (a time).
+ * The event list view, with up to 200 events per page. Query parameters: `kind` (audit, instances,
+ * members), `find`, and the `before` (time) and `after` (ID) of the previous page's last event.
  */
 export interface EventsView extends WithViewMetadata {
   readonly events: readonly EventRow[];
@@ -498,18 +524,29 @@ export interface ClusterView extends WithViewMetadata {
   readonly totals?: { readonly sessions: number; readonly nodes: number; readonly watches: number };
 }
 
+/** The lists of the search page that it pages itself. */
+export type SearchList = 'services' | 'hosts' | 'instances' | 'departures';
+
+export interface FoundInstanceRow extends Pick<Instance, 'service' | 'id' | 'address' | 'port'> {
+  readonly state: DisplayState;
+  readonly host: string;
+}
+
 /**
- * Global search results. The query parameter `text` is a substring of a name, host or port. Long
- * result lists are truncated.
+ * Global search results: the first 20 of each list, exact matches first. Query parameters: `text`,
+ * and `list` and `from` for a full page of one `SearchList`.
  */
 export interface SearchView extends WithViewMetadata {
-  readonly services: readonly ServiceRow[];
-  readonly instances: readonly { readonly service: string; readonly id: string }[];
-  /** Matching instances that departed and have not registered again, most recent first. */
-  readonly departures: readonly (DepartedInstanceRow & { readonly service: string })[];
+  readonly services: ListPage<ServiceRow>;
+  readonly hosts: ListPage<HostRow>;
+  readonly instances: ListPage<FoundInstanceRow>;
+  /** Matching instances that departed and have not registered again. */
+  readonly departures: ListPage<DepartedInstanceRow & { readonly service: string }>;
   /** The paths of matching nodes. */
   readonly values: readonly string[];
+  readonly hasMoreValues: boolean;
   readonly events: readonly EventRow[];
+  readonly hasMoreEvents: boolean;
 }
 
 /** Maps each view name, as used in GET ui/views/NAME, to its view model. */

@@ -54,7 +54,7 @@ function decodeHealthChangeEvent(time: number, message: wire.HealthChangeEvent):
 }
 
 function decodeBulkChangeEvent(time: number, bulkChange: wire.BulkChangeEvent): ClusterEvent {
-  const { kind, revision, commonAttributes, partial, ...unchangedFields } = bulkChange;
+  const { kind, revision, commonAttributes, partial, matches, ...unchangedFields } = bulkChange;
   return {
     type: kind as BulkChangeKind,
     time,
@@ -62,5 +62,6 @@ function decodeBulkChangeEvent(time: number, bulkChange: wire.BulkChangeEvent): 
     revision: asRevision(revision),
     commonAttributes: commonAttributes as readonly CommonAttribute[],
     isPartial: partial,
+    ...(matches.length > 0 && { matches }),
   };
 }

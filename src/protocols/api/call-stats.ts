@@ -11,6 +11,7 @@ import {
   type CallStatsRow,
   type CallTrend,
   listBusiestTrends,
+  mergeReportSpans,
   mergeSplitReports,
   summarizeCallTimes,
 } from '../../common/model/call-stats.js';
@@ -77,8 +78,15 @@ function fromTrafficResponse(response: wire.TrafficResponse): CallStatsResponse 
   };
 }
 
-function fromTrafficRow({ name, time, callers, times }: wire.TrafficRow): CallStatsRow {
-  return { name, time, callers, times: times ?? NO_CALLS };
+function fromTrafficRow(row: wire.TrafficRow): CallStatsRow {
+  const { name, time, callers, times, firstReportTime, lastReportTime } = row;
+  return {
+    name,
+    time,
+    callers,
+    times: times ?? NO_CALLS,
+    reportSpan: { firstReportTime, lastReportTime },
+  };
 }
 
 /**
@@ -132,12 +140,18 @@ interface MergedRow extends CallStatsRow {
 
 function mergeRows(rows: readonly CallStatsRow[]): MergedRow[] {
   const sums = new Map<string, MergedRow>();
-  for (const { name, time, callers, times } of rows) {
+  for (const { name, time, callers, times, reportSpan } of rows) {
     const key = `${time} ${name}`;
     const existingRow = sums.get(key);
     const sum = existingRow?.times ?? new CallTimes();
     sum.merge(times);
-    sums.set(key, { name, time, callers: callers + (existingRow?.callers ?? 0), times: sum });
+    sums.set(key, {
+      name,
+      time,
+      callers: callers + (existingRow?.callers ?? 0),
+      times: sum,
+      reportSpan: reportSpan && mergeReportSpans(reportSpan, existingRow?.reportSpan),
+    });
   }
   return [...sums.values()];
 }
@@ -167,8 +181,9 @@ function toTrafficRow({
   time,
   callers,
   times: row,
+  reportSpan,
 }: CallStatsRow): Outgoing<wire.TrafficRow> {
   const times = new CallTimes();
   times.merge(row);
-  return { name, time, callers, ...summarizeCallTimes(times), times: times.row };
+  return { name, time, callers, ...reportSpan, ...summarizeCallTimes(times), times: times.row };
 }

@@ -221,7 +221,8 @@ export const CATALOG_OPERATIONS: OperationsOf<
       return { settings: toSettingsMessage(settings, { version, revision }), revision };
     },
   },
-  SetOverride: writeOperation(({ service, id, action, actor, reason, until, force }) => {
+  SetOverride: writeOperation((message) => {
+    const { service, id, action, actor, reason, until, force, overrideRevision } = message;
     if (action !== 'drain' && action !== 'block')
       return invalidArgument(`action must be drain or block, not "${action}"`);
     return {
@@ -233,10 +234,20 @@ export const CATALOG_OPERATIONS: OperationsOf<
       reason,
       until,
       ...(force && { force }),
+      overrideRevision,
     };
   }, revisionResponse),
-  RemoveOverride: writeOperation(({ service, id, actor, reason }) => {
-    return { kind: 'setOverride', service, id, action: 'lift', actor, reason, until: 0 };
+  RemoveOverride: writeOperation(({ service, id, actor, reason, overrideRevision }) => {
+    return {
+      kind: 'setOverride',
+      service,
+      id,
+      action: 'lift',
+      actor,
+      reason,
+      until: 0,
+      overrideRevision,
+    };
   }, revisionResponse),
   Suspects: readOperation(
     'suspects',

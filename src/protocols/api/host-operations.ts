@@ -27,7 +27,13 @@ export const HOST_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], HostMe
     return { kind: 'drainHost', host, actor, reason, until, force };
   }, revisionResponse),
   UndrainHost: writeOperation(
-    ({ host, actor, reason }) => ({ kind: 'undrainHost', host, actor, reason }),
+    ({ host, actor, reason, overrideRevision }) => ({
+      kind: 'undrainHost',
+      host,
+      actor,
+      reason,
+      overrideRevision,
+    }),
     revisionResponse,
   ),
   RemoveHost: writeOperation(

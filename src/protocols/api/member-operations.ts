@@ -258,10 +258,10 @@ function toDiagnoseResponse(report: MemberDiagnostics): Outgoing<wire.DiagnoseRe
 const EVENT_OVERHEAD_BYTES = 64;
 
 function recentEvents(
-  { since: from, instance }: wire.EventsRequest,
+  { since: from, instance, find }: wire.EventsRequest,
   { service, diagnostics }: MemberContext,
 ): Outgoing<wire.EventsResponse> {
-  const { since, events } = service.timeline(from, instance);
+  const { since, events } = service.timeline(from, instance, find);
   const warnings = instance === '' ? (diagnostics?.warnings(from) ?? []) : [];
   const lines = warnings.map((line) => ({ type: 'log', ...line }) as const);
   const mergedEvents = [...events, ...lines].sort((a, b) => a.time - b.time);
@@ -295,7 +295,11 @@ function estimateEventSize(event: ClusterEvent): number {
     const text = event.service + event.id + event.check + event.output;
     return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * text.length;
   }
-  const strings = [...event.names, ...event.commonAttributes.map(({ value }) => value)];
+  const strings = [
+    ...event.names,
+    ...(event.matches ?? []),
+    ...event.commonAttributes.map(({ value }) => value),
+  ];
   const characters = strings.reduce((sum, { length }) => sum + length, 0);
   return (
     EVENT_OVERHEAD_BYTES * (1 + event.commonAttributes.length) +
@@ -325,7 +329,7 @@ function toBulkChangeMessage(
   { type: kind, commonAttributes, isPartial: partial, ...rest }: BulkChangeEvent,
   getMemberName: (member: string) => string,
 ): Outgoing<wire.BulkChangeEvent> {
-  const { until, revision, count, names, sample } = rest;
+  const { until, revision, count, names, matches = [], sample } = rest;
   const namedAttributes = commonAttributes.map((attribute) => {
     return attribute.name === 'member'
       ? { ...attribute, value: getMemberName(attribute.value) }
@@ -337,6 +341,7 @@ function toBulkChangeMessage(
     revision,
     count,
     names,
+    matches,
     sample,
     commonAttributes: namedAttributes,
     partial,

@@ -217,6 +217,8 @@ export const REGION_EVENTS_MAX = 1_000;
  * left (about 100 bytes each). At least the most recent half of this number is always retained.
  */
 export const TRACKED_DEPARTED_INSTANCES_MAX = 50_000;
+/** Maximum number of the latest joins and departures that a search of the events finds by name. */
+export const SEARCHABLE_CHANGES_MAX = 20_000;
 /**
  * Maximum number of departure records replayed into the recent events at startup or after a
  * snapshot is installed (a few milliseconds of work).

@@ -113,7 +113,7 @@ export interface MemberApi {
    * epoch). If `instance` ("service/id") is given, returns only the event that records that
    * instance's most recent deregistration.
    */
-  timeline(from: number, instance?: string): RecentEvents;
+  timeline(from: number, instance?: string, find?: string): RecentEvents;
   /**
    * Sends a membership request to the leader and calls `respond` exactly once. A `timeoutMs` of 0
    * selects the default.

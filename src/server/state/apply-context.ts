@@ -20,6 +20,7 @@ import {
   type ChangeAuthor,
   NO_AUTHOR,
 } from '../../common/model/audit-records.js';
+import { DEPARTURE_HOST_VERSION } from '../../common/model/cluster-version.js';
 import type { AdvanceCounters, Envelope } from '../../common/model/command.js';
 import type { DoneOutcome, RejectedOutcome } from '../../common/model/command-outcome.js';
 import type { RejectionCode } from '../../common/model/errors.js';
@@ -262,11 +263,17 @@ export class ApplyContext {
    */
   recordDepartures(): void {
     if (this.#departures === undefined) return;
-    for (const { node, owner, departureCause, data, details } of keepLatestPerService(
+    const recordsHost = this.state.version.current >= DEPARTURE_HOST_VERSION;
+    for (const { node, owner, departureCause, data, agentHost, details } of keepLatestPerService(
       this.#departures,
     )) {
       const departure = details ?? buildDepartureDetails(node, owner, departureCause);
-      this.state.departures.add(withTokenExpiry(departure, owner, this.state.rbac), data);
+      const located = recordsHost && agentHost ? { ...departure, host: agentHost } : departure;
+      this.state.departures.add(
+        withTokenExpiry(located, owner, this.state.rbac),
+        data,
+        recordsHost,
+      );
     }
   }
 
@@ -477,8 +484,8 @@ export class ApplyContext {
     this.#undo?.push(undoDeleted(this.state, node));
     this.#clearKeyRow(node);
     this.emit('deleted', node, cause);
-    this.setExtension(node, undefined);
     if (isInstance(node)) this.#queueDeparture(node, cause, this.author);
+    this.setExtension(node, undefined);
   }
 
   /** Replaces the metadata of a key. The caller then writes the node, which emits the event. */
@@ -624,8 +631,9 @@ export class ApplyContext {
     const departureCause = { cause, revision, time, author };
     const details =
       cause === 'takeover' ? buildDepartureDetails(node, owner, departureCause) : undefined;
+    const agentHost = this.state.extensions.get(node.path)?.health.annotations?.host;
     this.#departures ??= [];
-    this.#departures.push({ node, owner, departureCause, data: node.data, details });
+    this.#departures.push({ node, owner, departureCause, data: node.data, agentHost, details });
   }
 
   #writeData(node: NodeRecord, stat: MutableNodeStat, data: Uint8Array): void {

@@ -6,7 +6,7 @@
  */
 
 import type { DepartureRow } from '../../common/codec/checkpoint-row.js';
-import { decodeHostPort } from '../../common/codec/instance.js';
+import { decodeLocation } from '../../common/codec/instance.js';
 import { LEAVE_REASONS } from '../../common/codec/leave-reason.js';
 import { formatHostPort } from '../../common/lib/net/address.js';
 import {
@@ -46,16 +46,26 @@ export interface Endpoint {
   readonly port: number;
 }
 
+/** An endpoint with the host that its instance named, which is empty if it named none. */
+type NamedEndpoint = Endpoint & { readonly host?: string | undefined };
+
 export const UNKNOWN_ENDPOINT: Endpoint = { address: '', port: 0 };
 
 class DepartureRecord extends PlainRow {
   readonly details: DepartureDetails;
   readonly ordinal: number;
   readonly rowKey: string;
-  #endpointOrData: Endpoint | Uint8Array;
+  readonly #recordsHost: boolean;
+  #endpointOrData: NamedEndpoint | Uint8Array;
 
-  constructor(details: DepartureDetails, ordinal: number, endpoint: Endpoint | Uint8Array) {
+  constructor(
+    details: DepartureDetails,
+    ordinal: number,
+    endpoint: Endpoint | Uint8Array,
+    recordsHost = false,
+  ) {
     super();
+    this.#recordsHost = recordsHost;
     this.details = details;
     this.ordinal = ordinal;
     this.rowKey = `d${details.revision}.${ordinal}`;
@@ -66,8 +76,9 @@ class DepartureRecord extends PlainRow {
    * Returns the full departure, parsing the address and port from the instance's JSON on first use.
    */
   departure(): Departure {
-    const { address, port } = this.#resolve();
-    return { ...this.details, address, port };
+    const { address, port, host } = this.#resolve();
+    const departure = { ...this.details, address, port };
+    return this.#recordsHost && host ? { host, ...departure } : departure;
   }
 
   /** A bounded history is part of the fixed allowance. */
@@ -79,7 +90,7 @@ class DepartureRecord extends PlainRow {
     return { table: 'departure', ...this.departure(), ordinal: this.ordinal };
   }
 
-  #resolve(): Endpoint {
+  #resolve(): NamedEndpoint {
     if ('address' in this.#endpointOrData) return this.#endpointOrData;
     this.#endpointOrData = parseEndpointFromData(this.#endpointOrData);
     return this.#endpointOrData;
@@ -147,10 +158,11 @@ export class DepartureTable {
       if (!record.isRemoved && record.details.revision > revision) yield record;
   }
 
-  add(details: DepartureDetails, endpoint: Endpoint | Uint8Array): void {
+  /** With `recordsHost`, a departure whose details have no host gets the one in the instance's data. */
+  add(details: DepartureDetails, endpoint: Endpoint | Uint8Array, recordsHost = false): void {
     const lastRecord = this.#order.at(-1);
     const ordinal = lastRecord?.details.revision === details.revision ? lastRecord.ordinal + 1 : 0;
-    const record = new DepartureRecord(details, ordinal, endpoint);
+    const record = new DepartureRecord(details, ordinal, endpoint, recordsHost);
     if (endpoint instanceof Uint8Array) this.#tracker.addUnhashedBytes(endpoint.length);
     const list = this.#append(record);
     this.#tracker.markCreated(record);
@@ -210,8 +222,8 @@ export class DepartureTable {
  * Parses the address and port from instance data. Data larger than any real registration is
  * probably application data and is not parsed.
  */
-function parseEndpointFromData(data: Uint8Array): Endpoint {
-  const endpoint = data.length > ADDRESS_PARSE_BYTES_MAX ? undefined : decodeHostPort(data);
+function parseEndpointFromData(data: Uint8Array): NamedEndpoint {
+  const endpoint = data.length > ADDRESS_PARSE_BYTES_MAX ? undefined : decodeLocation(data);
   return endpoint === undefined || endpoint.address.length > TEXT_BYTES_MAX
     ? UNKNOWN_ENDPOINT
     : endpoint;
@@ -248,6 +260,8 @@ export interface PendingDeparture {
   readonly owner: SessionRecord | undefined;
   readonly departureCause: DepartureCause;
   readonly data: Uint8Array;
+  /** The host whose agent advertises the instance's address, if there is one. */
+  readonly agentHost: string | undefined;
   /**
    * The old registration's details, saved in advance when a new registration replaces it and
    * overwrites its node. Undefined if the node was deleted.

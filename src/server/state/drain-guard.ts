@@ -52,9 +52,25 @@ export function checkReplacement(
 ): RejectedOutcome | undefined {
   if (previous === undefined || until === 0 || (previous.until !== 0 && previous.until <= until))
     return undefined;
-  const author = `${previous.actor || 'an unknown user'}${previous.reason && ` (${previous.reason})`}`;
-  const text = `${subject} is already drained for longer by ${author}: force the drain to shorten that`;
+  const text = `${subject} is already drained for longer by ${describeAuthor(previous)}: force the drain to shorten that`;
   return rejected('CONFIRMATION_REQUIRED', text);
+}
+
+/** Returns BAD_VERSION if a command expects another override than the current one. */
+export function checkOverrideRevision(
+  subject: string,
+  current: Pick<Override, 'revision' | 'actor' | 'reason'> | undefined,
+  expected: number | undefined,
+): RejectedOutcome | undefined {
+  if (expected === undefined || expected === (current?.revision ?? 0)) return undefined;
+  const change = current
+    ? `a newer drain or block by ${describeAuthor(current)}`
+    : 'no drain or block';
+  return rejected('BAD_VERSION', `${subject} has ${change}`);
+}
+
+function describeAuthor({ actor, reason }: Pick<Override, 'actor' | 'reason'>): string {
+  return `${actor || 'an unknown user'}${reason && ` (${reason})`}`;
 }
 
 /** Returns the impact on a service of draining these of its instances. It decodes all of them. */

@@ -3,11 +3,14 @@
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import type { DrainImpact, DrainPreview, DrainTarget } from '../../common/model/hosts.js';
+import type { Override } from '../../common/model/node.js';
 import type { InstanceRow, ServiceRow } from '../../common/model/ui-views.js';
+import { formatActor } from '../data/actor-name.js';
 import { ApiError, apiPath, request, sendJson } from '../data/api-client.js';
 import { frame } from '../data/view-feed.js';
-import { formatCount } from '../format/number-format.js';
+import { formatCount, formatInteger } from '../format/number-format.js';
 import { formatMomentToMinute, memberClock } from '../format/time-format.js';
+import { withQuery } from '../router.js';
 import { formatCommand } from './cli-command.js';
 import {
   type ConfirmDialogSpec,
@@ -33,6 +36,17 @@ const DURATIONS_MS: Readonly<Record<string, number>> = {
   '24h': 86_400_000,
 };
 
+const UNFOLDED_NAMES_MAX = 20;
+
+/**
+ * Returns the signed-in user as the actor of a request. Drains, blocks and departures store only
+ * the actor that a request declares, which by default is "http".
+ */
+function declareActor(): { actor?: string } {
+  const identity = frame.peek()?.actor;
+  return identity ? { actor: formatActor(identity) } : {};
+}
+
 export const clusterName = () => frame.value?.cluster ?? '';
 export const instanceApiPath = (service: string, id: string, ...subPath: string[]) =>
   apiPath(['services', service, 'instances', id, ...subPath]);
@@ -44,30 +58,42 @@ export function formatUntil(choice: string): string {
   return ` until ${formatMomentToMinute(now + durationMs, now)}`;
 }
 
-/** Opens the dialog of a drain at once, and completes it when the cluster has reported the impact. */
-export async function showDrainDialog(
+type DialogHeading = Pick<ConfirmDialogSpec, 'title' | 'choice' | 'needsReason'>;
+type DialogBuilder = (preview: DrainPreview) => Omit<ConfirmDialogSpec, 'title'>;
+
+/** Opens a dialog at once, and completes it when the cluster has reported the impact. */
+async function showImpactDialog(
+  verb: 'Drain' | 'Deregister',
+  heading: DialogHeading,
+  target: Partial<DrainTarget>,
+  build: DialogBuilder,
+): Promise<void> {
+  const pending = { ...heading, body: null, command: () => '', button: 'Checking the impact …' };
+  showConfirmDialog(pending);
+  try {
+    const preview = await (await sendJson('PUT', apiPath(['drain-preview']), target)).json();
+    replaceConfirmDialog(pending, { ...heading, ...build(preview) });
+  } catch (error) {
+    const body = (
+      <p class="error" role="alert">
+        Cannot {verb.toLowerCase()}: {(error as Error).message}
+      </p>
+    );
+    replaceConfirmDialog(pending, { ...pending, body, button: verb });
+  }
+}
+
+export function showDrainDialog(
   subject: string,
   target: Partial<DrainTarget>,
-  build: (preview: DrainPreview) => Omit<ConfirmDialogSpec, 'title'>,
+  build: DialogBuilder,
 ): Promise<void> {
-  const common = {
+  const heading = {
     title: `Drain ${subject} in ${clusterName()}?`,
     choice: { label: 'Duration', options: OVERRIDE_DURATIONS },
     needsReason: () => true,
   };
-  const pending = { ...common, body: null, command: () => '', button: 'Checking the impact …' };
-  showConfirmDialog(pending);
-  try {
-    const preview = await (await sendJson('PUT', apiPath(['drain-preview']), target)).json();
-    replaceConfirmDialog(pending, { ...common, ...build(preview) });
-  } catch (error) {
-    const body = (
-      <p class="error" role="alert">
-        Cannot drain: {(error as Error).message}
-      </p>
-    );
-    replaceConfirmDialog(pending, { ...pending, body, button: 'Drain' });
-  }
+  return showImpactDialog('Drain', heading, target, build);
 }
 
 /** Shows why a drain needs confirmation, if it does. */
@@ -77,23 +103,35 @@ export function DrainWarnings({ impacts }: Pick<DrainPreview, 'impacts'>) {
 }
 
 export function toDrainBody({ reason, choice }: DialogInputs, force: boolean): object {
-  return { reason, force, ...(choice === '' ? {} : { for: choice }) };
+  return { ...declareActor(), reason, force, ...(choice === '' ? {} : { for: choice }) };
 }
 
-/** Opens the confirmation dialog for a drain. It warns beforehand if the drain needs force. */
-export function confirmDrain({ name }: ServiceRow, instances: readonly InstanceRow[]): void {
-  const ids = instances.map(({ id }) => id);
-  const subject = ids.length === 1 ? `${name}/${ids[0]}` : `${ids.length} instances of ${name}`;
-  void showDrainDialog(subject, { service: name, ids }, ({ impacts }) =>
-    buildDrainDialog(impacts[0]!, ids),
+const formatSubject = (service: string, ids: readonly string[]) =>
+  ids.length === 1
+    ? `${service}/${ids[0]}`
+    : `${formatCount(ids.length, 'instance')} of ${service}`;
+
+/**
+ * Opens the confirmation dialog for a drain of instances that have no override of their own. It
+ * warns beforehand if the drain needs force.
+ */
+export function confirmDrain(
+  service: string,
+  ids: readonly string[],
+  onDrained?: () => void,
+): void {
+  void showDrainDialog(formatSubject(service, ids), { service, ids }, ({ impacts }) =>
+    buildDrainDialog(impacts[0]!, ids, onDrained),
   );
 }
 
 function buildDrainDialog(
   impact: DrainImpact,
   ids: readonly string[],
+  onDrained?: () => void,
 ): Omit<ConfirmDialogSpec, 'title'> {
   const { service, remaining: remainingUp } = impact;
+  const drained = new Map<string, number>();
   const [firstId = ''] = ids;
   const names = ids.map((id) => `${service}/${id}`);
   const force = impact.warning !== '';
@@ -112,7 +150,7 @@ function buildDrainDialog(
             {remainingUp === 1 ? 'stays' : 'stay'} UP.
           </b>
         </p>
-        {ids.length > 1 && <p class="names">{ids.join(', ')}</p>}
+        {ids.length > 1 && <InstanceNames ids={ids} />}
       </>
     ),
     ...(force && { confirmText: service, isDestructive: true }),
@@ -121,84 +159,206 @@ function buildDrainDialog(
         for: choice,
         reason: reason || 'REASON',
       }),
-    button: force ? 'Drain anyway' : `Drain ${ids.length === 1 ? firstId : ids.length}`,
-    execute: (inputs) => drain(service, ids, inputs, force),
+    button: force
+      ? 'Drain anyway'
+      : `Drain ${ids.length === 1 ? firstId : formatInteger(ids.length)}`,
+    execute: async (inputs) => {
+      await drain(service, ids, toDrainBody(inputs, force), drained);
+      onDrained?.();
+      const verb = ids.length === 1 ? 'is' : 'are';
+      return {
+        text: `${formatSubject(service, ids)} ${verb} drained${formatUntil(inputs.choice)}.`,
+        dedupeKey: toastKey(service, ids),
+        action: { text: 'Undo', onClick: () => void liftOverrides(service, drained, 'drain') },
+      };
+    },
   };
+}
+
+/** Lists the targets of an action. A long list is folded, so that the dialog's fields stay in view. */
+function InstanceNames({ ids }: { readonly ids: readonly string[] }) {
+  const names = <p class="names">{ids.join(', ')}</p>;
+  if (ids.length <= UNFOLDED_NAMES_MAX) return names;
+  return (
+    <details>
+      <summary>Their names</summary>
+      {names}
+    </details>
+  );
 }
 
 const toastKey = (service: string, ids: readonly string[]) => `${service}/${ids.join(' ')}`;
 
-/** Drains the instances one by one. An error says how many were already drained. */
-async function drain(
-  service: string,
+/** Sets an override, and returns its revision. */
+async function setOverride(service: string, id: string, body: object): Promise<number> {
+  const response = await sendJson('PUT', instanceApiPath(service, id, 'override'), body);
+  return (await response.json()).revision;
+}
+
+/** A browser opens six connections to a member, and the view's stream needs one. */
+const CONCURRENT_WRITES_MAX = 4;
+
+/** Calls `write` for each ID, several at a time. Stops at the first error, and returns it. */
+async function writeEach(
   ids: readonly string[],
-  inputs: DialogInputs,
-  force: boolean,
-): Promise<Toast> {
-  const body = { action: 'drain', ...toDrainBody(inputs, force) };
-  for (const [i, id] of ids.entries()) {
-    await sendJson('PUT', instanceApiPath(service, id, 'override'), body).catch(
-      (error: ApiError) => {
-        if (i === 0) throw error;
-        const progress = `${i} of ${ids.length} instances were drained before ${id} failed`;
-        throw new ApiError(error.code, `${progress}: ${error.message}`, true);
-      },
-    );
-  }
-  const subject =
-    ids.length === 1 ? `${service}/${ids[0]}` : `${ids.length} instances of ${service}`;
-  return {
-    text: `${subject} ${ids.length === 1 ? 'is' : 'are'} drained${formatUntil(inputs.choice)}.`,
-    dedupeKey: toastKey(service, ids),
-    action: { text: 'Undo', onClick: () => void undrain(service, ids) },
+  write: (id: string) => Promise<unknown>,
+): Promise<ApiError | undefined> {
+  const pendingIds = ids.values();
+  let firstError: ApiError | undefined;
+  const work = async () => {
+    for (const id of pendingIds) {
+      await write(id).catch((error: ApiError) => {
+        firstError ??= error;
+      });
+      if (firstError !== undefined) return;
+    }
   };
+  await Promise.all(Array.from({ length: CONCURRENT_WRITES_MAX }, work));
+  return firstError;
 }
 
 /**
- * Removes the overrides of instances. It needs no confirmation, because it only undoes an earlier
- * action.
+ * Drains instances, and records the revision of each drain in `drained`, so that a second attempt
+ * continues after an error. It never replaces a drain that the user has not seen.
  */
-export async function undrain(service: string, ids: readonly string[]): Promise<void> {
-  try {
-    for (const id of ids) await sendJson('DELETE', instanceApiPath(service, id, 'override'));
-    const subject = ids.length === 1 ? `${service}/${ids[0]}` : `${ids.length} instances`;
-    // The instance may still be drained with its host.
-    const text = `The drain or block of ${subject} is lifted.`;
-    showToast({ text, dedupeKey: toastKey(service, ids) });
-  } catch (error) {
-    showToast({ text: `Undrain failed: ${(error as Error).message}`, isError: true });
-  }
+async function drain(
+  service: string,
+  ids: readonly string[],
+  options: object,
+  drained: Map<string, number>,
+): Promise<void> {
+  const body = { ...options, action: 'drain', overrideRevision: 0 };
+  const error = await writeEach(
+    ids.filter((id) => !drained.has(id)),
+    async (id) => drained.set(id, await setOverride(service, id, body)),
+  );
+  if (error === undefined) return;
+  if (drained.size === 0) throw error;
+  const progress = `Only ${drained.size} of ${ids.length} instances were drained`;
+  throw new ApiError(error.code, `${progress}: ${error.message}`, true);
 }
 
-export function confirmDeregister({ name }: ServiceRow, { id }: InstanceRow): void {
-  showConfirmDialog({
+/**
+ * Lifts the overrides that have these revisions, by instance ID. One that has been replaced stays.
+ * It needs no confirmation, because it only undoes an earlier action.
+ */
+export async function liftOverrides(
+  service: string,
+  revisions: ReadonlyMap<string, number>,
+  action: Override['action'],
+): Promise<void> {
+  const ids = [...revisions.keys()];
+  let conflict: ApiError | undefined;
+  let liftedCount = 0;
+  const failure = await writeEach(ids, async (id) => {
+    const query = { overrideRevision: String(revisions.get(id)) };
+    try {
+      await sendJson('DELETE', withQuery(instanceApiPath(service, id, 'override'), query));
+      liftedCount++;
+    } catch (error) {
+      if ((error as ApiError).code !== 'BAD_VERSION') throw error;
+      conflict = error as ApiError;
+    }
+  });
+  const dedupeKey = toastKey(service, ids);
+  const error = failure ?? conflict;
+  if (error === undefined) {
+    // A drained instance may still be drained with its host, so the text promises no traffic.
+    const note = action === 'block' ? ` ${RESTART_HINT}` : '';
+    showToast({
+      text: `The ${action} of ${formatSubject(service, ids)} is lifted.${note}`,
+      dedupeKey,
+    });
+    return;
+  }
+  const progress =
+    ids.length === 1
+      ? `Lifting the ${action} failed`
+      : `Only ${liftedCount} of ${ids.length} ${action}s were lifted`;
+  showToast({ text: `${progress}: ${error.message}`, isError: true, dedupeKey });
+}
+
+const RESTART_HINT =
+  'An instance of the SDK or of “rollcall register” does not return until its process restarts.';
+
+const BLOCK_DURATIONS = [
+  ['', 'Do not block'] as const,
+  ...OVERRIDE_DURATIONS.filter(([value]) => value !== ''),
+];
+
+export function confirmDeregister({ name, instances }: ServiceRow, row: InstanceRow): void {
+  const { id } = row;
+  const heading: DialogHeading = {
     title: `Deregister ${name}/${id} in ${clusterName()}?`,
-    body: <p>The instance keeps running, and registers again immediately unless you block it.</p>,
-    choice: {
-      label: 'Block for',
-      options: [['', 'Do not block'], ...OVERRIDE_DURATIONS.filter(([value]) => value !== '')],
-    },
+    choice: { label: 'Block for', options: BLOCK_DURATIONS },
     needsReason: ({ choice }) => choice !== '',
+  };
+  const isLast = instances === 1;
+  void showImpactDialog('Deregister', heading, { service: name, ids: [id] }, ({ impacts }) => ({
+    body: (
+      <>
+        <p>
+          Callers stop using it, and its server keeps running. {RESTART_HINT} A client that repeats
+          its registration, as Eureka clients do, brings it back unless you block it. To take it out
+          of service for a while, drain it instead.
+        </p>
+        <p>
+          {isLast && <b>It is the last instance of {name}. </b>}
+          <DrainWarnings impacts={impacts} />
+        </p>
+      </>
+    ),
+    ...((isLast || impacts[0]!.warning !== '') && { confirmText: name }),
     command: ({ reason, choice }) =>
       formatCommand(['deregister', `${name}/${id}`], { for: choice, reason }),
     button: `Deregister ${id}`,
     isDestructive: true,
-    execute: async ({ reason, choice }) => {
-      if (choice === '') {
-        await sendJson('DELETE', apiPath(['services', name, 'instances', id], { reason }));
-        return { text: `${name}/${id} was deregistered.` };
-      }
-      await sendJson('PUT', instanceApiPath(name, id, 'override'), {
-        action: 'block',
-        for: choice,
-        reason,
-      });
-      return {
-        text: `${name}/${id} was deregistered and is blocked${formatUntil(choice)}.`,
-        action: { text: 'Unblock', onClick: () => void undrain(name, [id]) },
-      };
-    },
+    execute: (inputs) => (inputs.choice === '' ? deregister : block)(name, row, inputs),
+  }));
+}
+
+async function deregister(
+  service: string,
+  { id, incarnation }: InstanceRow,
+  { reason }: DialogInputs,
+): Promise<Toast> {
+  // The parameter `reason` marks the request as an operator's, so it is sent even if it is empty.
+  const query = new URLSearchParams({
+    ...declareActor(),
+    reason,
+    incarnation: String(incarnation),
   });
+  await sendJson('DELETE', `${instanceApiPath(service, id)}?${query}`);
+  return { text: `${service}/${id} was deregistered.` };
+}
+
+async function block(
+  service: string,
+  row: InstanceRow,
+  { reason, choice }: DialogInputs,
+): Promise<Toast> {
+  const { id } = row;
+  const overrideRevision = getOwnOverride(row)?.revision ?? 0;
+  const revision = await setOverride(service, id, {
+    ...declareActor(),
+    action: 'block',
+    for: choice,
+    reason,
+    overrideRevision,
+  });
+  return {
+    text: `${service}/${id} was deregistered and is blocked${formatUntil(choice)}.`,
+    dedupeKey: toastKey(service, [id]),
+    action: {
+      text: 'Unblock',
+      onClick: () => void liftOverrides(service, new Map([[id, revision]]), 'block'),
+    },
+  };
+}
+
+/** Returns an instance's override, unless it is the drain of its host. */
+export function getOwnOverride({ override }: InstanceRow): Override | undefined {
+  return override?.host === undefined ? override : undefined;
 }
 
 export function confirmPromote({ name }: ServiceRow, { id }: InstanceRow): void {
@@ -267,7 +427,10 @@ export function confirmRevokeSession(session: {
     button: 'Revoke session',
     isDestructive: true,
     execute: async ({ reason }) => {
-      await sendJson('DELETE', apiPath(['sessions', String(session.id)], { reason }));
+      await sendJson(
+        'DELETE',
+        apiPath(['sessions', String(session.id)], { ...declareActor(), reason }),
+      );
       return { text: `The session of ${session.label || id} was revoked.` };
     },
   });

@@ -71,7 +71,9 @@ function close(): void {
   activeDialog.value = undefined;
 }
 
+// A dialog belongs to the user and the page that opened it.
 onIdentityChange(close);
+addEventListener('hashchange', close);
 
 export function ActiveConfirmDialog() {
   const dialog = activeDialog.value;
@@ -104,9 +106,11 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
     apiError.value = undefined;
     try {
       showToast(await dialog.execute!(inputs));
-      close();
+      if (dialogRef.current) close();
     } catch (error) {
       apiError.value = error instanceof ApiError ? error : new ApiError('FAILED', `${error}`, true);
+      // The user has closed the dialog in the meantime, and must still learn of the failure.
+      if (!dialogRef.current) showToast({ text: apiError.value.message, isError: true });
     }
     isSubmitting.value = false;
   };

@@ -5,11 +5,12 @@
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { Icon } from './status-icons.js';
+import { showToast } from './toasts.js';
 
 const COPIED_LABEL_MS = 1_500;
 
 interface CopyButtonProps {
-  readonly text: string | (() => string);
+  readonly text: string | (() => Promise<string>);
   /** Describes the copied text for screen readers, such as "the address of host1". */
   readonly description: string;
   readonly label?: string;
@@ -19,7 +20,12 @@ export function CopyButton({ text, description, label = 'Copy' }: CopyButtonProp
   const isCopied = useSignal(false);
   const buttonRef = useRef<HTMLButtonElement>(null);
   const copy = async () => {
-    await copyText(typeof text === 'string' ? text : text(), buttonRef.current!);
+    try {
+      await copyText(typeof text === 'string' ? text : await text(), buttonRef.current!);
+    } catch (error) {
+      showToast({ text: `Copy failed: ${(error as Error).message}`, isError: true });
+      return;
+    }
     isCopied.value = true;
     setTimeout(() => {
       isCopied.value = false;
@@ -52,7 +58,8 @@ function copyBySelection(text: string, anchor: HTMLElement): void {
   field.className = 'visually-hidden';
   anchor.after(field);
   field.select();
-  document.execCommand('copy');
+  const isCopied = document.execCommand('copy');
   field.remove();
   anchor.focus();
+  if (!isCopied) throw new Error('the browser denied access to the clipboard');
 }

@@ -15,6 +15,8 @@ export function Field({ label, text, isRequired = false }: FieldProps) {
       <input
         autocomplete="off"
         required={isRequired}
+        // A browser counts spaces as a value.
+        pattern={isRequired ? '.*\\S.*' : undefined}
         value={text}
         onInput={({ currentTarget }) => {
           text.value = currentTarget.value;

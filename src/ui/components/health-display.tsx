@@ -5,10 +5,8 @@
 
 import { describeStates } from '../../common/format/instance-counts.js';
 import { describeLatency } from '../../common/format/units.js';
-import { isHealthy } from '../../common/model/instance.js';
 import type {
   CallStatsSummary,
-  InstanceRow,
   InstanceStateCounts,
   ServiceRow,
 } from '../../common/model/ui-views.js';
@@ -24,10 +22,6 @@ export function getHealthLevel({ health, reason }: ServiceRow): IconName {
   return reason === 'idle' ? 'note' : LEVELS[health];
 }
 
-export function isHealthyRow({ state, isSuspect }: InstanceRow): boolean {
-  return isHealthy(isSuspect ? { state, suspect: true } : { state });
-}
-
 /** Formats a service's health, such as "9 of 12 UP: fewer instances are UP than expected". */
 export function formatHealth(row: ServiceRow): string {
   return row.reasonText === '' ? describeStates(row) : `${describeStates(row)}: ${row.reasonText}`;
@@ -36,7 +30,7 @@ export function formatHealth(row: ServiceRow): string {
 /** The error rate (fraction of failed requests) at or above which the UI highlights it. */
 export const ERROR_RATE_THRESHOLD = 0.01;
 
-const STATES: readonly (readonly [keyof InstanceStateCounts, string, IconName])[] = [
+export const STATES: readonly (readonly [keyof InstanceStateCounts, string, IconName])[] = [
   ['up', 'UP', 'up'],
   ['starting', 'STARTING', 'starting'],
   ['draining', 'DRAINING', 'draining'],
@@ -96,7 +90,7 @@ export function CallStatsPanel({ calls, unreachableMembers }: CallStatsProps) {
         <Stat name="p99" value={describeLatency(p99Ms)} />
         <Stat name="max" value={describeLatency(maxMs)} />
       </dl>
-      <p class="faint">Last minute, reported by {formatCount(callers, 'caller')}</p>
+      <p class="faint">Last one to two minutes, reported by {formatCount(callers, 'caller')}</p>
       {missingNotice}
     </>
   );

@@ -1,12 +1,12 @@
 /** Displays the state and the override of an instance, for the pages of services and hosts. */
 import type { DisplayState } from '../../common/model/instance.js';
-import type { InstanceRow } from '../../common/model/ui-views.js';
+import type { Override } from '../../common/model/node.js';
 import { formatActor } from '../data/actor-name.js';
 import { buildHref } from '../router.js';
 import { Icon, type IconName } from './status-icons.js';
 import { Moment } from './time-display.js';
 
-const ICON_BY_STATE: Readonly<Record<DisplayState, IconName>> = {
+export const ICON_BY_STATE: Readonly<Record<DisplayState, IconName>> = {
   UP: 'up',
   STARTING: 'starting',
   DRAINING: 'draining',
@@ -24,11 +24,7 @@ export function InstanceState({ state }: { readonly state: DisplayState }) {
 }
 
 /** Shows who set an instance's override, why, and until when. */
-export function OverrideNote({
-  override,
-}: {
-  readonly override: NonNullable<InstanceRow['override']>;
-}) {
+export function OverrideNote({ override }: { readonly override: Override }) {
   const { action, actor, reason, until, host } = override;
   return (
     <p class="override-note">

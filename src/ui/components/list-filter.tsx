@@ -1,5 +1,6 @@
 /** Controls that filter, sort and page a list. Their state is in the URL's query parameters. */
 
+import type { PagePosition } from '../../common/model/ui-views.js';
 import { formatInteger } from '../format/number-format.js';
 import { buildHref, currentRoute, updateQuery } from '../router.js';
 import { type Choices, Select } from './form-controls.js';
@@ -7,7 +8,7 @@ import { Icon } from './status-icons.js';
 
 /** Sets a query parameter and resets the list to its first page. */
 const setListParam = (name: string, value: string) =>
-  updateQuery({ [name]: value, before: '', from: '', after: '' });
+  updateQuery({ [name]: value, before: '', from: '', after: '', open: '' });
 
 export function Filter({ label }: { readonly label: string }) {
   return (
@@ -33,21 +34,23 @@ export function QuerySelect({ name, ...choices }: QuerySelectProps) {
 
 const PAGE_ROWS = 200;
 
-/** Links to the previous and the next page. `rows` is the number of rows on this page. */
-export function Pager({ rows, matching }: { readonly rows: number; readonly matching: number }) {
+/** Returns the link to the page of the current list that begins after `from` rows. */
+export function buildPageHref(from: number): string {
   const { page, names, query } = currentRoute.value;
-  const start = Number(query.from ?? 0);
-  const end = start + rows;
-  if (start === 0 && end >= matching) return null;
-  const toHref = (from: number) =>
-    buildHref(page, names, { ...query, from: from > 0 ? `${from}` : '' });
+  return buildHref(page, names, { ...query, open: '', from: from > 0 ? `${from}` : '' });
+}
+
+/** Links to the previous and the next page. */
+export function Pager({ position: { from, matching } }: { readonly position: PagePosition }) {
+  const end = Math.min(from + PAGE_ROWS, matching);
+  if (from === 0 && end === matching) return null;
   return (
     <p class="pages">
-      {start > 0 && <a href={toHref(start - PAGE_ROWS)}>Previous</a>}
+      {from > 0 && <a href={buildPageHref(from - PAGE_ROWS)}>Previous</a>}
       <span>
-        {formatInteger(start + 1)} to {formatInteger(end)} of {formatInteger(matching)}
+        {formatInteger(from + 1)} to {formatInteger(end)} of {formatInteger(matching)}
       </span>
-      {end < matching && <a href={toHref(end)}>Next</a>}
+      {end < matching && <a href={buildPageHref(end)}>Next</a>}
     </p>
   );
 }

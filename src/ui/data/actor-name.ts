@@ -12,6 +12,7 @@ export const UI_ACTOR = 'web-ui';
 export function formatActor(actor: string): string {
   return actor
     .replace(new RegExp(`^${UI_ACTOR} as `), '')
+    .replace(/^(.+) as (token:)?\1$/, '$1')
     .replace(/ as ip:\S+$/, '')
     .replace(/^(token|ip):/, '');
 }

@@ -19,10 +19,11 @@ const KINDS = [
 ] as const;
 
 export function EventsPage() {
-  const { kind = '', find = '', before = '' } = currentRoute.value.query;
-  const { view } = useView('events', { kind, find, before });
+  const { kind = '', find = '', before = '', after = '' } = currentRoute.value.query;
+  const { view, isPrevious } = useView('events', { kind, find, before, after });
   if (view === undefined) return <Loading />;
   const { events, unreachableMembers, since, hasMore, accessNotice } = view;
+  const last = events.at(-1);
   return (
     <>
       <div class="head">
@@ -50,12 +51,19 @@ export function EventsPage() {
           {(find !== '' || kind !== '') && <a href={buildHref('events')}>Show all events</a>}
         </p>
       ) : (
-        <EventList list={events} subject={`${kind} ${find} ${before}`} />
+        <EventList list={events} subject={`${kind} ${find} ${before} ${after} ${isPrevious}`} />
       )}
       <p class="pages">
         {before !== '' && <a href={buildHref('events', [], { kind, find })}>Latest</a>}
-        {hasMore && (
-          <a href={buildHref('events', [], { kind, find, before: String(events.at(-1)!.time) })}>
+        {hasMore && last && (
+          <a
+            href={buildHref('events', [], {
+              kind,
+              find,
+              before: String(last.time),
+              after: last.id,
+            })}
+          >
             Earlier
           </a>
         )}

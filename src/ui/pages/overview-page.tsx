@@ -62,6 +62,13 @@ export function OverviewPage() {
         ) : (
           <EventList list={view.events} subject="overview" />
         )}
+        {view.totalEvents > view.events.length && (
+          <p class="pages">
+            The timeline and the list have the latest {view.events.length} of{' '}
+            {formatInteger(view.totalEvents)} events.
+            <a href={buildHref('events')}>Show all</a>
+          </p>
+        )}
         {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
       </section>
     </>
@@ -75,7 +82,12 @@ export function OverviewPage() {
 export function Loading() {
   const { page, names } = currentRoute.value;
   // The error itself is shown in a banner above.
-  if (viewError.value !== undefined) return <h1 class="error-title">{names.at(-1) ?? page}</h1>;
+  if (viewError.value !== undefined)
+    return (
+      <h1 class={names.length === 0 ? 'error-title' : ''}>
+        <bdi>{names.at(-1) ?? page}</bdi>
+      </h1>
+    );
   return <div class="loading" role="status" aria-label="Loading" />;
 }
 
@@ -168,7 +180,7 @@ function InstanceStateBar({ counts }: { readonly counts: InstanceStateCounts }) 
               {key === 'up' ? (
                 formatInteger(count)
               ) : (
-                <a href={buildHref('services', [], { problems: 'true' })}>{formatInteger(count)}</a>
+                <a href={buildHref('services', [], { state: key })}>{formatInteger(count)}</a>
               )}
             </dd>
           </div>

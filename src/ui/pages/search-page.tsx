@@ -2,110 +2,193 @@
  * The search page. It also finds departed instances, so that a user looking for a missing server
  * sees when it left and why.
  */
+import type { ComponentChildren } from 'preact';
 import { formatHostPort } from '../../common/lib/net/address.js';
 import { splitPath } from '../../common/model/path.js';
-import type { SearchView } from '../../common/model/ui-views.js';
+import type { ListPage, SearchList, SearchView } from '../../common/model/ui-views.js';
 import { Command, formatCommand } from '../components/cli-command.js';
 import { EventList } from '../components/event-list.js';
 import { formatHealth, getHealthLevel } from '../components/health-display.js';
+import { ICON_BY_STATE } from '../components/instance-state.js';
+import { Pager } from '../components/list-filter.js';
 import { Icon, type IconName } from '../components/status-icons.js';
 import { Age, Moment } from '../components/time-display.js';
 import { useView } from '../data/view-feed.js';
+import { formatInteger } from '../format/number-format.js';
 import { buildHref, currentRoute } from '../router.js';
+import { formatHostState, getHostIcon } from './hosts/host-display.js';
 import { Loading } from './overview-page.js';
 
 export function SearchPage() {
-  const { text = '' } = currentRoute.value.query;
-  const { view, isPrevious } = useView('find', { text });
+  const { text = '', list, from } = currentRoute.value.query;
+  const { view, isPrevious } = useView('find', { text, list, from });
   if (text.trim() === '') {
     return (
       <>
         <h1>Search</h1>
         <p class="faint">
-          Type part of a name, host or port. To search node contents, open their parent in the Tree
-          tab.
+          Type part of a name, host, address, zone or tag. To search node contents, open their
+          parent in the Tree tab.
         </p>
       </>
     );
   }
   if (view === undefined) return <Loading />;
-  const { services, instances, departures, values, events } = view;
-  const { cluster, namespace } = view.frame;
-  const isEmpty = [services, instances, departures, values, events].every((list) => !list.length);
+  const { services, hosts, instances, departures, values, events } = view;
+  const pages = [services, hosts, instances, departures];
+  const isEmpty = [...pages.map(({ rows }) => rows), values, events].every(({ length }) => !length);
   return (
     <div class={isPrevious ? 'results outdated' : 'results'}>
       <h1>
         <bdi>{text}</bdi>
       </h1>
-      {isEmpty && !isPrevious && (
-        <div class="empty">
-          <b>Nothing is named “{text}”</b>, and no instance with that name, host or port has left
-          recently.
-          <p>
-            If it is a running server, it has not registered in {cluster}, namespace {namespace}.
-            This command registers it and reports any errors:
-          </p>
-          <Command
-            text={formatCommand(['register', 'SERVICE', '--port', 'PORT', '--', 'ITS-COMMAND'])}
-          />
-        </div>
+      {list && (
+        <p>
+          <a href={buildHref('find', [], { text })}>All results</a>
+        </p>
       )}
-      <Links
-        title="Services"
-        links={services.map((row) => ({
-          text: row.name,
-          href: buildHref('services', [row.name]),
-          icon: getHealthLevel(row),
-          detail: formatHealth(row),
-        }))}
-      />
-      <DepartedInstances view={view} />
-      <Links
-        title="Instances"
-        links={instances.map(({ service, id }) => {
-          const href = buildHref('services', [service], { find: id, open: id });
-          return { text: `${service}/${id}`, href, icon: 'up' };
-        })}
-      />
-      <Links
-        title="Nodes"
-        links={values.map((path) => {
-          return { text: path, href: buildHref('tree', splitPath(path)), icon: 'tree' };
-        })}
-      />
-      {events.length > 0 && (
+      {isEmpty && !isPrevious && <NoMatchNotice view={view} text={text} />}
+      <CatalogResults view={view} />
+      {!list && values.length > 0 && (
+        <section>
+          <h2>Nodes</h2>
+          <Links
+            links={values.map((path) => ({
+              text: path,
+              href: buildHref('tree', splitPath(path)),
+              icon: 'tree',
+            }))}
+          />
+          {view.hasMoreValues && (
+            <MoreLink href={buildHref('tree', [], { find: text })} text="More nodes" />
+          )}
+        </section>
+      )}
+      {!list && events.length > 0 && (
         <section>
           <h2>Events</h2>
-          <EventList list={events} subject={text} />
+          <EventList list={events} subject={`${text} ${isPrevious}`} />
+          {view.hasMoreEvents && (
+            <MoreLink href={buildHref('events', [], { find: text })} text="More events" />
+          )}
         </section>
       )}
     </div>
   );
 }
 
-function DepartedInstances({ view }: { readonly view: SearchView }) {
-  if (view.departures.length === 0) return null;
+function NoMatchNotice({ view, text }: { readonly view: SearchView; readonly text: string }) {
+  const { cluster, namespace } = view.frame;
+  return (
+    <div class="empty">
+      <b>Nothing that you may read matches “{text}”</b>, including the instances that have left
+      recently.
+      <p>
+        If it is a running server, it may not have registered in {cluster}, namespace {namespace}.
+        This command registers it and reports any errors:
+      </p>
+      <Command
+        text={formatCommand(['register', 'SERVICE', '--port', 'PORT', '--', 'ITS-COMMAND'])}
+      />
+    </div>
+  );
+}
+
+function CatalogResults({ view }: { readonly view: SearchView }) {
+  const { services, hosts, instances, departures } = view;
+  return (
+    <>
+      <Results title="Services" list="services" page={services}>
+        <Links
+          links={services.rows.map((row) => ({
+            text: row.name,
+            href: buildHref('services', [row.name]),
+            icon: getHealthLevel(row),
+            detail: formatHealth(row),
+          }))}
+        />
+      </Results>
+      <Results title="Hosts" list="hosts" page={hosts}>
+        <Links
+          links={hosts.rows.map((row) => ({
+            text: row.name,
+            href: buildHref('hosts', [row.name]),
+            icon: getHostIcon(row),
+            detail: formatHostState(row),
+          }))}
+        />
+      </Results>
+      <Results title="Departed instances" list="departures" page={departures}>
+        <DepartedInstances rows={departures.rows} />
+      </Results>
+      <Results title="Instances" list="instances" page={instances}>
+        <Links
+          links={instances.rows.map(({ service, id, state, address, port, host }) => ({
+            text: `${service}/${id}`,
+            href: buildHref('services', [service], { find: id, open: id }),
+            icon: ICON_BY_STATE[state],
+            detail: `${state}, ${formatHostPort(address, port)}${host === address ? '' : ` on ${host}`}`,
+          }))}
+        />
+      </Results>
+    </>
+  );
+}
+
+interface ResultsProps {
+  readonly title: string;
+  readonly list: SearchList;
+  readonly page: ListPage<unknown>;
+  readonly children: ComponentChildren;
+}
+
+/** Frames one list of results: its beginning with a link to the rest, or one of its pages. */
+function Results({ title, list, page, children }: ResultsProps) {
+  const { text, list: selectedList } = currentRoute.value.query;
+  const { rows, matching } = page;
+  if (matching === 0 || (selectedList && selectedList !== list)) return null;
   return (
     <section>
-      <h2>Departed instances</h2>
-      <ul class="departures">
-        {view.departures.map(({ service, id, address, port, time, text }) => (
-          <li key={`${service}/${id}`}>
-            <Icon name="gone" />
-            <div>
-              <h3>
-                <bdi>{`${service}/${id}`}</bdi>{' '}
-                <span class="faint">{formatHostPort(address, port)}</span>
-              </h3>
-              <p>{text}</p>
-              <p class="faint">
-                <Moment at={time} /> (<Age of={time} /> ago)
-              </p>
-            </div>
-          </li>
-        ))}
-      </ul>
+      <h2>{title}</h2>
+      {children}
+      {selectedList && <Pager position={page} />}
+      {!selectedList && matching > rows.length && (
+        <MoreLink
+          href={buildHref('find', [], { text, list })}
+          text={`Show all ${formatInteger(matching)} ${list}`}
+        />
+      )}
     </section>
+  );
+}
+
+function MoreLink({ href, text }: Pick<Link, 'href' | 'text'>) {
+  return (
+    <p class="pages">
+      <a href={href}>{text}</a>
+    </p>
+  );
+}
+
+function DepartedInstances({ rows }: Pick<SearchView['departures'], 'rows'>) {
+  return (
+    <ul class="departures">
+      {rows.map(({ service, id, address, port, time, text }) => (
+        <li key={`${service}/${id}`}>
+          <Icon name="gone" />
+          <div>
+            <h3>
+              <bdi>{`${service}/${id}`}</bdi>{' '}
+              <span class="faint">{formatHostPort(address, port)}</span>
+            </h3>
+            <p>{text}</p>
+            <p class="faint">
+              <Moment at={time} /> (<Age of={time} /> ago)
+            </p>
+          </div>
+        </li>
+      ))}
+    </ul>
   );
 }
 
@@ -116,22 +199,18 @@ interface Link {
   readonly detail?: string;
 }
 
-function Links({ title, links }: { readonly title: string; readonly links: readonly Link[] }) {
-  if (links.length === 0) return null;
+function Links({ links }: { readonly links: readonly Link[] }) {
   return (
-    <section>
-      <h2>{title}</h2>
-      <ul class="matches">
-        {links.map(({ text, href, icon, detail }) => (
-          <li key={text}>
-            <Icon name={icon} />
-            <a href={href}>
-              <bdi>{text}</bdi>
-            </a>
-            {detail && <span class="faint">{detail}</span>}
-          </li>
-        ))}
-      </ul>
-    </section>
+    <ul class="matches">
+      {links.map(({ text, href, icon, detail }) => (
+        <li key={text}>
+          <Icon name={icon} />
+          <a href={href}>
+            <bdi>{text}</bdi>
+          </a>
+          {detail && <span class="faint">{detail}</span>}
+        </li>
+      ))}
+    </ul>
   );
 }

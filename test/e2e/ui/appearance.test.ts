@@ -108,11 +108,11 @@ test('the service list loads 200 of 5,000 services and finds one by a partial na
   expect(await page.getByLabel('Filter by name').inputValue()).toBe('stock-29');
 });
 
-test('the count of missing instances in the overview links to the list of unhealthy services', async () => {
+test('the count of missing instances in the overview links to the services that miss some', async () => {
   sampleOptions = { services: 12, isDegraded: true };
   const { page } = await openTab(browser!, address);
   await page.locator('.state.missing').getByRole('link').click();
-  expect(await page.getByLabel('Only unhealthy services').isChecked()).toBe(true);
+  expect(await page.getByLabel('With instances').inputValue()).toBe('missing');
 });
 
 test('timestamps from before a daylight saving change are displayed with the offset that applied then', async () => {

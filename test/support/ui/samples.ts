@@ -4,6 +4,7 @@
  */
 
 import { describeHealthReason } from '../../../src/common/format/service-health.js';
+import { asRevision } from '../../../src/common/model/id-types.js';
 import type {
   CallStatsSummary,
   EventRow,
@@ -173,6 +174,8 @@ function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
       tags: { team: 'shop', commit: '4be1a72', version: i % 4 === 3 ? '7.1.0' : '7.0.2' },
       joined: time - 2 * DAY,
       session: 4_012 + i,
+      incarnation: 4_012 + i,
+      group: '',
       ...(isDrained
         ? {
             override: {
@@ -180,6 +183,7 @@ function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
               until: time + 46 * MINUTE,
               actor: 'token:ann',
               reason: 'new disk',
+              revision: asRevision(48_000),
             },
           }
         : {}),
@@ -198,6 +202,8 @@ const SAMPLE_HOST: HostRow = {
   totalServices: 0,
   failure: '',
 };
+
+const toPage = <Row>(rows: readonly Row[]) => ({ rows, from: 0, matching: rows.length });
 
 const SAMPLE_LIMITS_JSON =
   '{\n  "rps": 200,\n  "burst": 40,\n  "perCustomer": {\n    "rps": 5\n  }\n}\n';
@@ -259,12 +265,14 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       callsUnreachableMembers: scene.isDegraded ? ['r3'] : [],
       failureTolerance: 'The cluster survives 1 member failure.',
       events: makeEventRows(scene),
+      totalEvents: makeEventRows(scene).length,
       totalIssues: scene.isDegraded ? 2 : 0,
       accessNotice: '',
     },
     services: {
       frame: viewMetadata,
       rows: matching.slice(0, 200),
+      from: 0,
       matching: matching.length,
       all: rows.length,
       closest: ['web'],
@@ -274,7 +282,10 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       service: rows.find((row) => row.name === name) ?? rows[0]!,
       graphs: makeGraphs(scene),
       instances: makeInstanceRows(scene),
+      from: 0,
       matching: scene.isDegraded ? 9 : 12,
+      blocks: [],
+      totalBlocks: 0,
       departures: scene.isDegraded
         ? [7, 8, 9].map((port) => ({
             id: `host7-808${port}`,
@@ -304,11 +315,13 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       settings: { policy: 'p2c', minimumHealthy: 0, fields: { expected: '12' }, revision: 7 },
       release: { version: 0, revision: 0 },
     },
-    hosts: { frame: viewMetadata, rows: [SAMPLE_HOST], matching: 1, all: 1 },
+    hosts: { frame: viewMetadata, ...toPage([SAMPLE_HOST]), all: 1 },
     host: {
       frame: viewMetadata,
       host: SAMPLE_HOST,
       instances: [],
+      from: 0,
+      matching: 0,
     },
     tree: {
       frame: viewMetadata,
@@ -350,9 +363,12 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
     },
     find: {
       frame: viewMetadata,
-      services: matching.slice(0, 20),
-      instances: makeInstanceRows(scene).map(({ id }) => ({ service: 'web', id })),
-      departures: [],
+      services: { ...toPage(matching), rows: matching.slice(0, 20) },
+      hosts: toPage([SAMPLE_HOST]),
+      instances: toPage(makeInstanceRows(scene).map((row) => ({ ...row, service: 'web' }))),
+      departures: toPage([]),
+      hasMoreValues: false,
+      hasMoreEvents: true,
       values: ['/config/shop/limits'],
       events: makeEventRows(scene),
     },

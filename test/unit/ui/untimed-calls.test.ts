@@ -10,10 +10,10 @@ import { calls, untimedCalls } from '../../support/builders/rollouts.js';
 function createSource(results: CallResults): ViewDataSource {
   const times = new CallTimes();
   times.merge(results.times);
-  const row = { name: 'web', callers: 1, times: times.row, ...summarizeCallTimes(times) };
+  const span = { firstReportTime: 10_000, lastReportTime: 30_000 };
+  const row = { name: 'web', callers: 1, ...span, times: times.row, ...summarizeCallTimes(times) };
   return {
     time: 30_000,
-    service: { status: () => ({ uptimeMs: 30_000 }) },
     cached: (_key: string, load: () => unknown) => load(),
     queryLocalMember: async () => ({ services: [row], minutes: [] }),
   } as unknown as ViewDataSource;

@@ -46,8 +46,16 @@ export async function removeInstance(
   deps: RouteDeps,
   query: RequestParams,
 ): Promise<Response> {
-  const { reason, actor = getDefaultActor(c, deps), address = '', port = 0 } = query;
+  const {
+    reason,
+    actor = getDefaultActor(c, deps),
+    address = '',
+    port = 0,
+    incarnation = 0,
+  } = query;
   if (reason === undefined) {
+    if (incarnation !== 0)
+      throw invalidArgument('incarnation needs reason: add it, or use address and port instead');
     const target = fromJson('DeregisterTtlRequest', { ...c.req.param(), address, port });
     const revision = await deps.ttlRegistrations.deregister(target, toTtlCaller(c));
     return sendJson(c, toJson('DeregisterTtlResponse', { revision }));
@@ -56,7 +64,7 @@ export async function removeInstance(
     throw invalidArgument(
       'with reason, the instance is deregistered regardless of its owner: remove either address and port, or reason',
     );
-  const message = fromJson('DeregisterRequest', { ...c.req.param(), reason, actor });
+  const message = fromJson('DeregisterRequest', { ...c.req.param(), reason, actor, incarnation });
   const response = await withRequestClient(c, deps, (localClient) =>
     localClient.run(CATALOG_OPERATIONS.Deregister, message),
   );

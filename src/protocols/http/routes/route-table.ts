@@ -121,6 +121,7 @@ const SERVICE_ROUTES: readonly Route[] = [
       ...AUDIT_PARAMS,
       address: stringParam('only if the instance is registered with this address'),
       port: integerParam('only if the instance is registered with this port'),
+      incarnation: integerParam('with reason: only if the instance has this incarnation'),
     },
     handle: removeInstance,
   },
@@ -129,7 +130,7 @@ const SERVICE_ROUTES: readonly Route[] = [
     'drains an instance, or blocks its registration',
     {
       rpc: 'SetOverride',
-      query: ['action', 'actor', 'reason', 'force'],
+      query: ['action', 'actor', 'reason', 'force', 'overrideRevision'],
       extraParams: { for: OVERRIDE_DURATION },
       mapParams: convertForToUntil,
       operation: CATALOG_OPERATIONS.SetOverride,
@@ -140,7 +141,7 @@ const SERVICE_ROUTES: readonly Route[] = [
     'removes the override of an instance',
     {
       rpc: 'RemoveOverride',
-      query: ['actor', 'reason'],
+      query: ['actor', 'reason', 'overrideRevision'],
       operation: CATALOG_OPERATIONS.RemoveOverride,
     },
   ),
@@ -227,7 +228,7 @@ const HOST_ROUTES: readonly Route[] = [
   }),
   operationRoute('DELETE /hosts/{host}/drain', 'lifts the drain of a host', {
     rpc: 'UndrainHost',
-    query: ['actor', 'reason'],
+    query: ['actor', 'reason', 'overrideRevision'],
     operation: CATALOG_OPERATIONS.UndrainHost,
   }),
   operationRoute(

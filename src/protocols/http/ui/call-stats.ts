@@ -11,6 +11,7 @@ import { CallTimes } from '../../../common/lib/latency-histogram.js';
 import {
   type CallCounts,
   type CallTrend,
+  getRateWindowMs,
   summarizeCallTimes,
 } from '../../../common/model/call-stats.js';
 import { CALLS_MINUTES } from '../../../common/model/limits.js';
@@ -18,11 +19,6 @@ import type { CallStatsSummary, HealthIssue, StatsGap } from '../../../common/mo
 import type { ViewDataSource } from './data-source.js';
 
 const MINUTE_MS = 60_000;
-/**
- * Interval at which clients report their call statistics. It is also the shortest window over which
- * a request rate is computed.
- */
-const REPORT_INTERVAL_MS = 10_000;
 
 export interface RecentCallStats {
   readonly all: CallStatsSummary | undefined;
@@ -39,41 +35,24 @@ export interface RecentCallStats {
  */
 export function getRecentCallStats(source: ViewDataSource, service = ''): Promise<RecentCallStats> {
   return source.cached(`calls of ${service}`, async () => {
-    const [currentMinute, lastTwoMinutes] = await Promise.all(
-      [1, 2].map(async (minutes) => {
-        const response = await source.queryLocalMember('Traffic', { service, minutes });
-        const rows = (service === '' ? response?.services : response?.instances) ?? [];
-        return { rows, unreachableMembers: response?.unreachableMembers ?? [] };
-      }),
-    );
-    // Limit the window to the uptime, since a cluster that has just started has no earlier calls.
-    const { uptimeMs } = source.service.status();
-    const sinceMinuteMs = Math.max(Math.min(source.time % MINUTE_MS, uptimeMs), REPORT_INTERVAL_MS);
-    const currentRequests = new Map(
-      currentMinute!.rows.map(({ name, requests }) => [name, requests]),
-    );
+    const response = await source.queryLocalMember('Traffic', { service, minutes: 2 });
+    const { services = [], instances = [], unreachableMembers = [] } = response ?? {};
     const byName = new Map<string, CallStatsSummary>();
     const latencyByName = new Map<string, LatencyStats>();
     const histogram = new CallTimes();
-    let [callers, longestWindowMs] = [0, sinceMinuteMs];
-    for (const row of lastTwoMinutes!.rows) {
-      // Extend the window to the previous minute only if the row had calls in it.
-      const windowMs =
-        sinceMinuteMs + (row.requests > (currentRequests.get(row.name) ?? 0) ? MINUTE_MS : 0);
+    let [callers, totalPerSecond] = [0, 0];
+    for (const row of service === '' ? services : instances) {
+      const seconds = getRateWindowMs(service === '' ? row : services[0]!, source.time) / 1_000;
       if (row.times !== undefined) histogram.merge(row.times);
-      byName.set(row.name, toCallStats(row, windowMs));
-      const perSecond = (countTimedCalls(row).requests * 1_000) / windowMs;
+      byName.set(row.name, toCallStats(row, row.requests / seconds));
+      const perSecond = countTimedCalls(row).requests / seconds;
       if (row.p99Ms !== undefined) latencyByName.set(row.name, { perSecond, p99Ms: row.p99Ms });
       callers = Math.max(callers, row.callers);
-      longestWindowMs = Math.max(longestWindowMs, windowMs);
+      totalPerSecond += row.requests / seconds;
     }
     const sum = { ...summarizeCallTimes(histogram), callers };
-    return {
-      all: sum.requests === 0 ? undefined : toCallStats(sum, longestWindowMs),
-      byName,
-      latencyByName,
-      unreachableMembers: lastTwoMinutes!.unreachableMembers,
-    };
+    const all = sum.requests === 0 ? undefined : toCallStats(sum, totalPerSecond);
+    return { all, byName, latencyByName, unreachableMembers };
   });
 }
 
@@ -85,10 +64,9 @@ function countTimedCalls({ requests, failures, times }: TrafficRow): CallCounts 
 
 function toCallStats(
   row: Pick<TrafficRow, 'requests' | 'failures' | 'medianMs' | 'p99Ms' | 'maxMs' | 'callers'>,
-  windowMs: number,
+  perSecond: number,
 ): CallStatsSummary {
   const { requests, failures, medianMs, p99Ms, maxMs, callers } = row;
-  const perSecond = (requests * 1_000) / windowMs;
   const failedShare = requests === 0 ? 0 : failures / requests;
   return { perSecond, requests, failures, failedShare, medianMs, p99Ms, maxMs, callers };
 }

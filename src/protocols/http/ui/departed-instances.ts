@@ -3,11 +3,12 @@
  * have registered again.
  */
 
+import { describeActor } from '../../../common/format/actors.js';
 import { describeReason, getDepartureHint } from '../../../common/format/deregistration-reasons.js';
 import { asSentence } from '../../../common/format/sentence-case.js';
 import type { Departure } from '../../../common/model/audit-records.js';
 import { isLoss } from '../../../common/model/cluster-events.js';
-import type { DepartedInstanceRow } from '../../../common/model/ui-views.js';
+import type { DepartedInstanceRow, ServicePageView } from '../../../common/model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 
 /**
@@ -32,6 +33,21 @@ export async function listDepartures(
   });
 }
 
+/** Returns the IDs of the service that an operator has blocked from registering. */
+export async function listBlocks(
+  source: ViewDataSource,
+  service: string,
+): Promise<ServicePageView['blocks']> {
+  const blocks: ServicePageView['blocks'][number][] = [];
+  for (let after = ''; ; ) {
+    const page = await source.read({ type: 'overrides', service, after, limit: 0 }, 'overrides');
+    for (const { id, override } of page.overrides)
+      if (override.action === 'block') blocks.push({ id, override });
+    if (!page.more) return blocks;
+    after = `${service}/${page.overrides.at(-1)!.id}`;
+  }
+}
+
 export function toDepartureRow(
   source: ViewDataSource,
   departure: Departure,
@@ -43,7 +59,10 @@ export function toDepartureRow(
     sessionTimeoutMs: timeoutMs,
     member: source.nameOfMember(member),
   };
-  const text = `${asSentence(describeReason(details))} ${asSentence(getDepartureHint(details))}`;
+  const cause = describeReason(details);
+  // A name must not begin the sentence, which would capitalize it.
+  const subject = actor !== '' && cause.startsWith(describeActor(actor)) ? 'the operator ' : '';
+  const text = `${asSentence(subject + cause)} ${asSentence(getDepartureHint(details))}`;
   return { id, address, port, time, reason, text, actor, isLoss: isLoss(departure), hasReturned };
 }
 

@@ -20,7 +20,13 @@ import type { EventRow, EventsView } from '../../../common/model/ui-views.js';
 import { decodeClusterEvent } from '../../../common/rpc/cluster-events.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
-import { parseChoice, parseCount, type Query, toServiceRoute } from './query-params.js';
+import {
+  parseChoice,
+  parseCount,
+  parseSearchText,
+  type Query,
+  toServiceRoute,
+} from './query-params.js';
 
 export interface RecentEvents {
   /** Newest first. */
@@ -36,14 +42,21 @@ export interface RecentEvents {
   readonly hiddenNotice: string;
 }
 
-/** Returns the events of all members since `since`, in Unix milliseconds. */
-export async function getEventsSince(source: ViewDataSource, since: number): Promise<RecentEvents> {
+/**
+ * Returns the events of all members since `since`, in Unix milliseconds. A bulk change names those
+ * of its instances that match `find`.
+ */
+export async function getEventsSince(
+  source: ViewDataSource,
+  since: number,
+  find = '',
+): Promise<RecentEvents> {
   // Round down to the minute for the other members, so that their responses can be cached. The
   // excess is filtered out below.
   const roundedSince = Math.floor(since / 60_000) * 60_000;
   const [localResponse, peerResults, auditEntries] = await Promise.all([
-    source.queryLocalMember('Events', { since }),
-    source.queryOtherMembers('Events', { since: roundedSince }),
+    source.queryLocalMember('Events', { since, find }),
+    source.queryOtherMembers('Events', { since: roundedSince, find }),
     readAuditSince(source, since),
   ]);
   const members = [
@@ -53,7 +66,7 @@ export async function getEventsSince(source: ViewDataSource, since: number): Pro
     const events = response.events.flatMap(decodeClusterEvent).filter(({ time }) => time >= since);
     return { member: response.member, since: response.since, events };
   });
-  const mergedEvents = mergeEvents({ members, auditEntries: auditEntries ?? [], since });
+  const mergedEvents = mergeEvents({ members, auditEntries: auditEntries?.reverse() ?? [], since });
   const events = await annotateSurvivors(
     async (service) => (await source.getServiceState(service)).instances,
     mergedEvents,
@@ -183,13 +196,11 @@ export async function buildEventsView(
   source: ViewDataSource,
   query: Query,
 ): Promise<Omit<EventsView, 'frame'>> {
-  const { kind = '', find = '' } = query;
-  const beforeTime = parseCount(query.before) || Number.POSITIVE_INFINITY;
-  const recentEvents = await getEventsSince(source, 0);
-  const isKind = parseChoice(KIND_FILTERS, kind) ?? (() => true);
-  const text = find.toLowerCase();
-  const rows = recentEvents.events
-    .filter((event) => getLastOccurrence(event) < beforeTime && isKind(event))
+  const text = parseSearchText(query.find);
+  const recentEvents = await getEventsSince(source, 0, text);
+  const isKind = parseChoice(KIND_FILTERS, query.kind) ?? (() => true);
+  const rows = skipEarlierPages(recentEvents.events, query)
+    .filter(isKind)
     .map(toEventRow)
     .filter((row) =>
       `${row.kind} ${row.text} ${row.actor} ${row.reason}`.toLowerCase().includes(text),
@@ -201,4 +212,20 @@ export async function buildEventsView(
     since: recentEvents.seenSince,
     accessNotice: recentEvents.hiddenNotice,
   };
+}
+
+/**
+ * Skips the events up to the last one of the previous page. Its time alone does not identify it,
+ * because many events can share a millisecond. If it has gone, that millisecond is repeated.
+ */
+function skipEarlierPages(
+  events: readonly TimelineEvent[],
+  query: Query,
+): readonly TimelineEvent[] {
+  const before = parseCount(query.before);
+  if (before === 0) return events;
+  const remaining = events.filter((event) => getLastOccurrence(event) <= before);
+  const isLast = (event: TimelineEvent) =>
+    getLastOccurrence(event) === before && getEventKey(event) === query.after;
+  return remaining.slice(remaining.findIndex(isLast) + 1);
 }

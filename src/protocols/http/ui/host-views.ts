@@ -22,14 +22,10 @@ import type {
   HostsView,
   HostView,
 } from '../../../common/model/ui-views.js';
-import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
-import { parseCount, type Query } from './query-params.js';
-import {
-  compareUnhealthyFirst,
-  FAILURE_CHARACTERS_MAX,
-  toOverrideRow,
-} from './service-detail-view.js';
+import { compareUnhealthyFirst } from './instance-list.js';
+import { parseSearchText, type Query, selectPage } from './query-params.js';
+import { FAILURE_CHARACTERS_MAX } from './service-detail-view.js';
 
 const LISTED_SERVICES_MAX = 5;
 const WORST_FIRST: readonly HostState[] = ['DOWN', 'DEGRADED', 'DRAINING', 'UP'];
@@ -38,32 +34,35 @@ export async function buildHostsView(
   source: ViewDataSource,
   query: Query,
 ): Promise<Omit<HostsView, 'frame'>> {
-  const pageOffset = parseCount(query.from);
+  const text = parseSearchText(query.find);
+  const { hosts, all } = await listHosts(
+    source,
+    (host) => matchesHost(host, text) || hasInstance(host, text),
+  );
+  const page = selectPage(hosts, query);
+  return { ...page, rows: page.rows.map(toHostRow), all };
+}
+
+/** Returns the hosts that match, worst first and then by name, and the number of all hosts. */
+export async function listHosts(source: ViewDataSource, isMatch: (host: Host) => boolean) {
   const hosts = await readHosts(source, '');
   const { services } = await source.getCatalog();
   await runInSlices(addInstances(hosts, services.values()), source.clock);
-  const matching = await runInSlices(
-    findHosts(hosts, (query.find ?? '').toLowerCase()),
-    source.clock,
-  );
-  return {
-    rows: matching.slice(pageOffset, pageOffset + UI_ROWS_MAX).map(toHostRow),
-    matching: matching.length,
-    all: hosts.size,
-  };
+  return { hosts: await runInSlices(findHosts(hosts, isMatch), source.clock), all: hosts.size };
 }
 
 export async function buildHostView(
   source: ViewDataSource,
-  { name = '' }: Query,
+  query: Query,
 ): Promise<Omit<HostView, 'frame'>> {
+  const { name = '' } = query;
   const host = (await readHosts(source, name)).get(toHostKey(name));
   if (host === undefined) {
     const message = `host ${name} has no agent, drain or instance: see Events for departures`;
     throw new RollcallError('NO_NODE', message);
   }
-  const instances = [...host.instances].sort(compareUnhealthyFirst).slice(0, UI_ROWS_MAX);
-  return { host: toHostRow(host), instances: instances.map(toInstanceRow) };
+  const { rows, ...position } = selectPage([...host.instances].sort(compareUnhealthyFirst), query);
+  return { host: toHostRow(host), instances: rows.map(toInstanceRow), ...position };
 }
 
 /** Hosts by the keys of their names. */
@@ -100,27 +99,29 @@ function* addInstances(hosts: HostMap, lists: Iterable<readonly Instance[]>): St
   }
 }
 
-/** Returns the hosts that match, worst first and then by name. */
-function* findHosts(hosts: HostMap, searchText: string): Steps<Host[]> {
+function* findHosts(hosts: HostMap, isMatch: (host: Host) => boolean): Steps<Host[]> {
   const byState = WORST_FIRST.map((): Host[] => []);
   for (const host of hosts.values()) {
-    if (matchesSearch(host, searchText))
-      byState[WORST_FIRST.indexOf(getHostState(host))]!.push(host);
+    if (isMatch(host)) byState[WORST_FIRST.indexOf(getHostState(host))]!.push(host);
     yield;
   }
   return byState.flatMap((group) => group.sort((a, b) => (a.name < b.name ? -1 : 1)));
 }
 
-function matchesSearch({ name, agents, instances }: Host, searchText: string): boolean {
-  const matches = (text: string) => text.toLowerCase().includes(searchText);
-  return (
-    matches(name) ||
-    agents.some(({ address }) => matches(address)) ||
-    instances.some(({ service, address }) => matches(service) || matches(address))
+/** Returns whether the host's name or an agent's address contains `text`, which is in lower case. */
+export function matchesHost({ name, agents }: Host, text: string): boolean {
+  return [name, ...agents.map(({ address }) => address)].some((it) =>
+    it.toLowerCase().includes(text),
   );
 }
 
-function toHostRow(host: Host): HostRow {
+function hasInstance({ instances }: Host, text: string): boolean {
+  return instances.some(({ service, address }) =>
+    [service, address].some((it) => it.toLowerCase().includes(text)),
+  );
+}
+
+export function toHostRow(host: Host): HostRow {
   const { instances } = host;
   const services = [...new Set(instances.map(({ service }) => service))].sort();
   const failing = [...instances]
@@ -153,6 +154,6 @@ function toInstanceRow(instance: Instance): HostInstanceRow {
       return { id: checkId, status, output: status === 'passing' ? '' : toText(output) };
     }),
     maintenance: summarizeHealth({ maintenance }, FAILURE_CHARACTERS_MAX),
-    ...(override && { override: toOverrideRow(override) }),
+    ...(override && { override }),
   };
 }

@@ -49,13 +49,13 @@ export async function buildOverview(source: ViewDataSource): Promise<Omit<Overvi
     issues: issues.slice(0, LINES_MAX),
     totalIssues: issues.length,
     services: services.length,
-    // Draining and starting instances are counted under their own states, not as missing.
-    counts: { ...sumCounts(services), missing: sum(services.map(countUnregistered)) },
+    counts: sumCounts(services),
     ...(calls.all && { calls: calls.all }),
     mostFailures: listMostFailures(services, calls),
     callsUnreachableMembers: calls.unreachableMembers,
     failureTolerance: describeFailureTolerance(clusterStatus),
     events: recentEvents.events.slice(0, LINES_MAX).map(toEventRow),
+    totalEvents: recentEvents.events.length,
     accessNotice: recentEvents.hiddenNotice,
   };
 }
@@ -76,12 +76,6 @@ function listMostFailures(
     .sort((a, b) => b.calls.failures - a.calls.failures)
     .slice(0, MOST_FAILURES_MAX)
     .map(({ name, calls }) => ({ name, failedShare: calls.failedShare }));
-}
-
-const sum = (counts: readonly number[]) => counts.reduce((total, count) => total + count, 0);
-
-function countUnregistered({ expected, instances }: ServiceRow): number {
-  return Math.max(0, expected - instances);
 }
 
 /**

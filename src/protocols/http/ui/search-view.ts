@@ -2,89 +2,148 @@
  * The web UI's global search. It includes departed instances, because a user looking for a missing
  * server types its name.
  */
-import { SERVICES_ROOT } from '../../../common/codec/instance.js';
+import {
+  matchesInstance,
+  matchesInstanceExactly,
+} from '../../../common/catalog/instance-search.js';
+import { groupBy } from '../../../common/lib/collections/group-by.js';
+import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
+import type { Departure } from '../../../common/model/audit-records.js';
+import { getHostName, type Host } from '../../../common/model/hosts.js';
+import { getDisplayState, type Instance } from '../../../common/model/instance.js';
 import { ROOT } from '../../../common/model/path.js';
-import type { SearchView } from '../../../common/model/ui-views.js';
+import type {
+  FoundInstanceRow,
+  ListPage,
+  SearchList,
+  SearchView,
+  ServiceRow,
+} from '../../../common/model/ui-views.js';
 import { UI_SEARCH_RESULTS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import { toDepartureRow } from './departed-instances.js';
 import { buildEventsView } from './events-view.js';
-import type { Query } from './query-params.js';
-import { buildServicesView } from './service-list-view.js';
+import { listHosts, matchesHost, toHostRow } from './host-views.js';
+import { parseSearchText, type Query, selectPage } from './query-params.js';
+import { listAllServices } from './service-list-view.js';
 import { search } from './tree-search.js';
+
+const NO_ROWS = { rows: [], from: 0, matching: 0 };
+const NO_RESULTS = {
+  services: NO_ROWS,
+  hosts: NO_ROWS,
+  instances: NO_ROWS,
+  departures: NO_ROWS,
+  values: [],
+  hasMoreValues: false,
+  events: [],
+  hasMoreEvents: false,
+};
 
 export async function buildSearchView(
   source: ViewDataSource,
-  { text = '' }: Query,
+  query: Query,
 ): Promise<Omit<SearchView, 'frame'>> {
-  const searchText = text.trim();
-  if (searchText === '')
-    return { services: [], instances: [], departures: [], values: [], events: [] };
-  const [services, instances, departures, values, events] = await Promise.all([
-    buildServicesView(source, { find: searchText }),
-    searchInstances(source, searchText),
-    searchDepartures(source, searchText),
-    searchNodes(source, searchText),
-    buildEventsView(source, { find: searchText }),
+  const text = parseSearchText(query.text);
+  if (text === '') return NO_RESULTS;
+  const [services, hosts, instances, departures, values, { events }] = await Promise.all([
+    searchServices(source, text),
+    searchHosts(source, text),
+    searchInstances(source, text),
+    searchDepartures(source, text),
+    searchNodes(source, text),
+    buildEventsView(source, { find: text }),
   ]);
+  const toPage = <Match, Row>(
+    list: SearchList,
+    matches: readonly Match[],
+    toRow: (match: Match) => Row,
+  ): ListPage<Row> => {
+    const page =
+      list === query.list
+        ? selectPage(matches, query)
+        : { rows: matches.slice(0, UI_SEARCH_RESULTS_MAX), from: 0, matching: matches.length };
+    return { ...page, rows: page.rows.map(toRow) };
+  };
   return {
-    services: services.rows.slice(0, UI_SEARCH_RESULTS_MAX),
-    instances,
-    departures,
-    values,
-    events: events.events.slice(0, UI_SEARCH_RESULTS_MAX),
+    services: toPage('services', services, (row) => row),
+    hosts: toPage('hosts', hosts, toHostRow),
+    instances: toPage('instances', instances, toFoundInstanceRow),
+    departures: toPage('departures', departures, (departure) => {
+      return { ...toDepartureRow(source, departure, false), service: departure.service };
+    }),
+    values: values.slice(0, UI_SEARCH_RESULTS_MAX),
+    hasMoreValues: values.length > UI_SEARCH_RESULTS_MAX,
+    events: events.slice(0, UI_SEARCH_RESULTS_MAX),
+    hasMoreEvents: events.length > UI_SEARCH_RESULTS_MAX,
   };
 }
 
-/**
- * Searches instances by ID, address and tags. Matches on the service name alone are omitted, since
- * the service itself is listed.
- */
-async function searchInstances(
-  source: ViewDataSource,
-  searchText: string,
-): Promise<SearchView['instances']> {
-  const text = searchText.toLowerCase();
-  const { children } = await search(source, SERVICES_ROOT, searchText);
-  return children
-    .map(({ path }) => path.slice(SERVICES_ROOT.length + 1).split('/'))
-    .flatMap(([service = '', id]) => (id === undefined ? [] : [{ service, id }]))
-    .filter(({ service, id }) => id.toLowerCase().includes(text) || !service.includes(text))
-    .slice(0, UI_SEARCH_RESULTS_MAX);
+function moveExactFirst<Match>(
+  matches: readonly Match[],
+  isExact: (match: Match) => boolean,
+): Match[] {
+  return [...matches.filter(isExact), ...matches.filter((match) => !isExact(match))];
 }
 
-/**
- * Returns the latest deregistration of each instance that matches the search text and has not
- * registered again.
- */
-async function searchDepartures(
-  source: ViewDataSource,
-  searchText: string,
-): Promise<SearchView['departures']> {
-  const result = await source.readIfAllowed(
-    { type: 'findDepartures', find: searchText },
-    'departures',
+async function searchServices(source: ViewDataSource, text: string): Promise<ServiceRow[]> {
+  const services = await listAllServices(source);
+  const matches = services.filter(({ name }) => name.toLowerCase().includes(text));
+  return moveExactFirst(matches, ({ name }) => name.toLowerCase() === text);
+}
+
+async function searchHosts(source: ViewDataSource, text: string): Promise<Host[]> {
+  const { hosts } = await listHosts(source, (host) => matchesHost(host, text));
+  return moveExactFirst(hosts, ({ name }) => name.toLowerCase() === text);
+}
+
+async function searchInstances(source: ViewDataSource, text: string): Promise<Instance[]> {
+  const { services } = await source.getCatalog();
+  return runInSlices(findInstances(services.values(), text), source.clock);
+}
+
+/** Returns the matching instances, exact matches first. */
+function* findInstances(lists: Iterable<readonly Instance[]>, text: string): Steps<Instance[]> {
+  const exact: Instance[] = [];
+  const partial: Instance[] = [];
+  for (const instances of lists)
+    for (const instance of instances) {
+      if (matchesInstance(instance, text))
+        (matchesInstanceExactly(instance, text) ? exact : partial).push(instance);
+      yield;
+    }
+  return [...exact, ...partial];
+}
+
+function toFoundInstanceRow(instance: Instance): FoundInstanceRow {
+  const { service, id, address, port } = instance;
+  return {
+    service,
+    id,
+    address,
+    port,
+    state: getDisplayState(instance),
+    host: getHostName(instance),
+  };
+}
+
+/** Returns the latest departure of each matching instance that has not registered again. */
+async function searchDepartures(source: ViewDataSource, text: string): Promise<Departure[]> {
+  const result = await source.readIfAllowed({ type: 'findDepartures', find: text }, 'departures');
+  const { services } = await source.getCatalog();
+  const matches = [...groupBy(result?.departures ?? [], ({ service }) => service)].flatMap(
+    ([service, departures]) => {
+      const skippedIds = new Set(services.get(service)?.map(({ id }) => id));
+      return departures.filter(({ id }) => !skippedIds.has(id) && skippedIds.add(id));
+    },
   );
-  const seenKeys = new Set<string>();
-  const latestDepartures = (result?.departures ?? []).filter(({ service, id }) => {
-    const isNew = !seenKeys.has(`${service}/${id}`);
-    seenKeys.add(`${service}/${id}`);
-    return isNew;
-  });
-  const departures = await Promise.all(
-    latestDepartures.slice(0, UI_SEARCH_RESULTS_MAX).map(async (departure) => {
-      const { service, id } = departure;
-      const { instances } = await source.getServiceState(service);
-      const isBack = instances.some((instance) => instance.id === id);
-      return isBack ? [] : [{ ...toDepartureRow(source, departure, false), service }];
-    }),
-  );
-  return departures.flat();
+  matches.sort((a, b) => b.revision - a.revision);
+  return moveExactFirst(matches, (departure) => matchesInstanceExactly(departure, text));
 }
 
 async function searchNodes(source: ViewDataSource, searchText: string): Promise<readonly string[]> {
   const isAllowed = source.service.status().accessMode === 'enforce' || source.viewer.isLocalClient;
   if (!isAllowed) return [];
   const { children } = await search(source, ROOT, searchText);
-  return children.slice(0, UI_SEARCH_RESULTS_MAX).map(({ path }) => path);
+  return children.map(({ path }) => path);
 }

@@ -10,7 +10,6 @@ import {
   summarizeHealth,
 } from '../../../common/format/instance-health.js';
 import { toTrafficSentences } from '../../../common/format/traffic-reasons.js';
-import { formatHostPort } from '../../../common/lib/net/address.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import { getHostName } from '../../../common/model/hosts.js';
 import { getDisplayState, type Instance } from '../../../common/model/instance.js';
@@ -20,15 +19,14 @@ import { validateServiceName } from '../../api/catalog-operations.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getFailingSince, getRecentCallStats, type RecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
-import { listDepartures } from './departed-instances.js';
-import { parseCount, type Query } from './query-params.js';
+import { listBlocks, listDepartures, RECENT_WINDOW_MS } from './departed-instances.js';
+import { type InstanceList, listInstances } from './instance-list.js';
+import type { Query } from './query-params.js';
 import { buildRegionsPanel } from './region-views.js';
 import { buildServiceGraphs } from './service-graphs.js';
 import { toServiceRow } from './service-list-view.js';
 import { buildSplitView } from './split-view.js';
 import { buildSubscribers } from './subscribers-view.js';
-
-const RECENT_WINDOW_MS = 15 * 60_000;
 
 export async function buildServiceView(
   source: ViewDataSource,
@@ -38,32 +36,31 @@ export async function buildServiceView(
   const validationError = validateServiceName(name);
   if (validationError !== undefined) throw validationError;
   const { service } = await source.read({ type: 'service', service: name }, 'service');
-  const [serviceState, calls, allCalls, departures, subscribers] = await Promise.all([
+  const [serviceState, calls, allCalls, departures, blocks, subscribers] = await Promise.all([
     source.getServiceState(name),
     getRecentCallStats(source, name),
     getRecentCallStats(source),
     listDepartures(source, name, source.time - RECENT_WINDOW_MS),
+    listBlocks(source, name),
     buildSubscribers(source, name, { withLinks: query.links === 'true' }),
   ]);
-  if (!service.exists && departures.length === 0)
+  if (!service.exists && departures.length === 0 && blocks.length === 0)
     throw new RollcallError('NO_NODE', `service ${name} not found`);
-  const matchingInstances = serviceState.instances
-    .filter((instance) => matchesQuery(instance, query))
-    .sort(compareUnhealthyFirst);
-  const pageOffset = parseCount(query.from);
-  const page = matchingInstances.slice(pageOffset, pageOffset + UI_ROWS_MAX);
+  const list = listInstances(serviceState.instances, query);
   const serviceCalls = allCalls.byName.get(name);
   const { policy, minimumHealthy, fields, revision, release } = service.settings;
   const split = await buildSplitView(source, name, service.settings, serviceState.instances);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
   const failingSince = await getFailingSince(source, row.reason === 'calls_failing' ? [name] : []);
   const panel = await buildRegionsPanel(source, name);
-  const emptySince = service.exists ? 0 : departures[0]!.time;
+  const emptySince = service.exists ? 0 : (departures[0]?.time ?? 0);
   const since = failingSince.get(name) ?? (service.counts.since || emptySince);
   return {
     service: { ...row, since, ...(serviceCalls && { calls: serviceCalls }) },
-    instances: await toInstanceRows(source, name, page, calls),
-    matching: matchingInstances.length,
+    ...(await buildInstanceTable(source, name, list, calls)),
+    ...(query.names === 'true' && { names: list.matches.map(({ id, url }) => ({ id, url })) }),
+    blocks: blocks.slice(0, UI_ROWS_MAX),
+    totalBlocks: blocks.length,
     callsUnreachableMembers: allCalls.unreachableMembers,
     departures,
     ...(query.graphs === 'true' && {
@@ -90,39 +87,13 @@ async function explainOthers(source: ViewDataSource, service: string, hasCopies:
   return instances.map((it) => toTrafficSentences(it.id, it).join(' '));
 }
 
-const STATE_RANKS = ['DOWN', 'SUSPECT', 'DRAINING', 'STARTING', 'UP'];
-
-export function compareUnhealthyFirst(a: Instance, b: Instance): number {
-  const rank = (instance: Instance): number => STATE_RANKS.indexOf(getDisplayState(instance));
-  return rank(a) - rank(b) || (a.id < b.id ? -1 : 1);
-}
-
-/** Returns whether an instance matches the view's filters. `tag` has the form "version=7". */
-function matchesQuery(
-  instance: Instance,
-  { find = '', state = '', tag = '', zone = '' }: Query,
-): boolean {
-  const { id, address, port, tags } = instance;
-  const [name = '', ...value] = tag.split('=');
-  const tagTexts = Object.entries(tags).map((entry) => entry.join('='));
-  const matchesSearch = [id, formatHostPort(address, port), ...tagTexts]
-    .join(' ')
-    .toLowerCase()
-    .includes(find.toLowerCase());
-  return (
-    matchesSearch &&
-    (state === '' || getDisplayState(instance) === state.toUpperCase()) &&
-    (tag === '' || tags[name] === value.join('=')) &&
-    (zone === '' || instance.zone === zone)
-  );
-}
-
-async function toInstanceRows(
+async function buildInstanceTable(
   source: ViewDataSource,
   service: string,
-  instances: readonly Instance[],
+  { page, opened, groups, getGroupName }: InstanceList,
   { byName }: RecentCallStats,
-): Promise<InstanceRow[]> {
+): Promise<Pick<ServicePageView, 'instances' | 'opened' | 'groups' | 'from' | 'matching'>> {
+  const instances = opened === undefined ? page.rows : [...page.rows, opened];
   const ids = instances.map(({ id }) => id);
   const queries = ids.map((id) => ({ type: 'stat', path: instancePath(service, id) }) as const);
   const [{ results }, traffic] = await Promise.all([
@@ -130,10 +101,10 @@ async function toInstanceRows(
     source.read({ type: 'traffic', service, ids, after: '', limit: 0 }, 'traffic'),
   ]);
   const sentences = new Map(traffic.instances.map((it) => [it.id, toTrafficSentences('It', it)]));
-  return instances.map((instance, i) => {
+  const rows = instances.map((instance, i): InstanceRow => {
     const result = results[i];
     const stat = result?.type === 'stat' ? result.stat : undefined;
-    const { id, state, address, port, url, zone, weight, tags, override } = instance;
+    const { id, state, address, port, url, zone, weight, tags, override, incarnation } = instance;
     const calls = byName.get(id);
     return {
       id,
@@ -144,12 +115,14 @@ async function toInstanceRows(
       zone,
       weight,
       tags,
+      incarnation,
+      group: getGroupName(instance),
       isSuspect: getDisplayState(instance) === 'SUSPECT',
       version: tags.version ?? '',
       joined: stat?.createTime ?? instance.registeredAt,
       session: stat?.owner ?? 0,
       host: getHostName(instance),
-      ...(override && { override: toOverrideRow(override) }),
+      ...(override && { override }),
       ...(instance.annotations?.primary && { primary: instance.annotations.primary }),
       traffic: sentences.get(id) ?? [],
       ...(isUnchecked(instance, stat?.owner) && { health: describeUnchecked('it') }),
@@ -157,6 +130,13 @@ async function toInstanceRows(
       ...(calls && { calls }),
     };
   });
+  return {
+    instances: rows.slice(0, page.rows.length),
+    from: page.from,
+    matching: page.matching,
+    ...(opened && { opened: rows.at(-1)! }),
+    ...(groups && { groups }),
+  };
 }
 
 /** Bounds the size of a view, which may hold thousands of failing checks. */
@@ -171,14 +151,4 @@ function toHealthFields(instance: Instance): Pick<InstanceRow, 'health' | 'failu
   return failures.length === 0
     ? {}
     : { health: summarizeHealth(instance, SUMMARY_CHARACTERS_MAX), failures };
-}
-
-export function toOverrideRow({
-  action,
-  until,
-  actor,
-  reason,
-  host,
-}: NonNullable<Instance['override']>) {
-  return { action, until, actor, reason, ...(host !== undefined && { host }) };
 }

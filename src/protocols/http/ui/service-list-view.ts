@@ -17,10 +17,15 @@ import type {
 } from '../../../common/model/ui-views.js';
 import type { QueryResult } from '../../../server/member/read-query-types.js';
 import { withMissingCount } from '../../api/catalog-operations.js';
-import { UI_ROWS_MAX } from '../limits.js';
 import { getCallTrends, getRecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
-import { parseChoice, parseCount, type Query, toServiceRoute } from './query-params.js';
+import {
+  parseChoice,
+  parseSearchText,
+  type Query,
+  selectPage,
+  toServiceRoute,
+} from './query-params.js';
 import { describeSplitSummary } from './split-view.js';
 
 /** Returns a row for every service, sorted by name. */
@@ -50,10 +55,23 @@ export function toServiceRow({
   return { ...row, reasonText: describeHealthReason(row), ...(split && { split }) };
 }
 
-export function sumCounts(rows: readonly InstanceStateCounts[]): InstanceStateCounts {
+/**
+ * Counts a service's instances in each state. Draining and starting instances count under their own
+ * states, not as missing.
+ */
+const STATE_COUNTERS: Readonly<Record<keyof InstanceStateCounts, (row: ServiceRow) => number>> = {
+  up: ({ up }) => up,
+  starting: ({ starting }) => starting,
+  draining: ({ draining }) => draining,
+  down: ({ down }) => down,
+  suspect: ({ suspect }) => suspect,
+  missing: ({ expected, instances }) => Math.max(0, expected - instances),
+};
+
+export function sumCounts(rows: readonly ServiceRow[]): InstanceStateCounts {
   const sum = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, missing: 0 };
-  for (const row of rows)
-    for (const state of Object.keys(sum) as (keyof InstanceStateCounts)[]) sum[state] += row[state];
+  for (const state of Object.keys(sum) as (keyof InstanceStateCounts)[])
+    for (const row of rows) sum[state] += STATE_COUNTERS[state](row);
   return sum;
 }
 
@@ -131,22 +149,23 @@ export async function buildServicesView(
     getRecentCallStats(source),
     getCallTrends(source),
   ]);
-  const searchText = (query.find ?? '').toLowerCase();
+  const searchText = parseSearchText(query.find);
   const onlyUnhealthy = query.problems === 'true';
+  const countInState = parseChoice(STATE_COUNTERS, query.state) ?? (() => 1);
   const matchingRows = services
+    .filter((row) => countInState(row) > 0)
     .filter(({ name }) => name.toLowerCase().includes(searchText))
     .filter(({ health }) => !onlyUnhealthy || health !== 'healthy')
     .map((row) => (calls.has(row.name) ? { ...row, calls: calls.get(row.name)! } : row));
   const comparator = parseChoice(COMPARATORS, query.order) ?? COMPARATORS.problems;
-  const pageOffset = parseCount(query.from);
-  const rows = matchingRows.sort(comparator).slice(pageOffset, pageOffset + UI_ROWS_MAX);
+  const page = selectPage(matchingRows.sort(comparator), query);
   return {
-    rows: rows.map((row) => {
+    ...page,
+    rows: page.rows.map((row) => {
       const trend = trends.byName.get(row.name);
       return trend === undefined ? row : { ...row, trend };
     }),
     ...(trends.gap && { gap: trends.gap }),
-    matching: matchingRows.length,
     all: services.length,
     closest:
       matchingRows.length > 0

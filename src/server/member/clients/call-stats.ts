@@ -29,6 +29,8 @@ import {
   type CallTrend,
   listBusiestTrends,
   type MemberCallStats,
+  mergeReportSpans,
+  type ReportSpan,
   type ServiceReport,
   sumCallResults,
 } from '../../../common/model/call-stats.js';
@@ -95,6 +97,7 @@ interface ServiceStats {
   /** Call statistics per instance ID. */
   readonly instances: Map<string, CallTimes>;
   callers: number;
+  reportSpan?: ReportSpan;
 }
 
 interface CallStatsDeps {
@@ -317,6 +320,11 @@ export class CallStatsStore {
   ): boolean {
     const service = minute.getOrCreateService(qualifiedName, quotaKey);
     if (service === undefined) return false;
+    const now = Math.floor(this.#deps.clock.wallMs());
+    service.reportSpan = mergeReportSpans(
+      { firstReportTime: now, lastReportTime: now },
+      service.reportSpan,
+    );
     const total = this.#totals.get(qualifiedName) ?? new CallTimes();
     this.#totals.set(qualifiedName, total);
     for (const { id, times } of instances) {
@@ -498,8 +506,10 @@ class MinuteBucket {
 class StatsAggregate {
   readonly times = new CallTimes();
   callers = 0;
+  reportSpan: ReportSpan | undefined;
 
-  add({ times, callers }: Pick<ServiceStats, 'times' | 'callers'>): void {
+  add({ times, callers, reportSpan }: Omit<ServiceStats, 'instances'>): void {
+    if (reportSpan !== undefined) this.reportSpan = mergeReportSpans(reportSpan, this.reportSpan);
     this.times.merge(times);
     this.callers = Math.max(this.callers, callers);
   }
@@ -530,8 +540,8 @@ function listBusiest(
     .map(([name, sum]) => toStatsRow(toClientName(name), sum));
 }
 
-function toStatsRow(name: string, { times, callers }: StatsAggregate): CallStatsRow {
-  return { name, time: 0, callers, times: times.row };
+function toStatsRow(name: string, { times, callers, reportSpan }: StatsAggregate): CallStatsRow {
+  return { name, time: 0, callers, times: times.row, ...(reportSpan && { reportSpan }) };
 }
 
 function hasNewVersionFailures({ instances }: ServiceReport): boolean {

@@ -3,8 +3,7 @@
  * They show which services depend on each other.
  */
 import { CallTimes } from '../../../common/lib/latency-histogram.js';
-import type { ServiceReport } from '../../../common/model/call-stats.js';
-import { CALL_REPORT_MS } from '../../../common/model/limits.js';
+import { getRateWindowMs, type ServiceReport } from '../../../common/model/call-stats.js';
 import type { CallerRate } from '../../../common/model/subscribers.js';
 import { CALLER_RATES_MAX } from '../limits.js';
 
@@ -58,11 +57,8 @@ export class CallerRates {
   #listService(service: string, nowMs: number): CallerRate[] {
     const minutes = [this.#previous, this.#current].flatMap((minute) => minute.get(service) ?? []);
     if (minutes.length === 0) return [];
-    // A report covers the interval before it. Once reports stop, the rates decay.
-    const { lastMs } = minutes.at(-1)!;
-    const endMs = nowMs - lastMs < CALL_REPORT_MS ? lastMs : nowMs;
-    const reportedMs = endMs - minutes[0]!.firstMs + CALL_REPORT_MS;
-    const windowMs = Math.min(reportedMs, MINUTE_MS + (nowMs % MINUTE_MS));
+    const span = { firstReportTime: minutes[0]!.firstMs, lastReportTime: minutes.at(-1)!.lastMs };
+    const windowMs = getRateWindowMs(span, nowMs);
     const seconds = windowMs / 1_000;
     const rates = new Map<string, CallerRate>();
     for (const [caller, { calls, failures }] of minutes.flatMap(({ byCaller }) => [...byCaller])) {

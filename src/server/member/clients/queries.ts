@@ -4,12 +4,12 @@
  * requested by name.
  */
 
+import { matchesInstance } from '../../../common/catalog/instance-search.js';
 import { instancePath, SERVICES_ROOT, servicePath } from '../../../common/codec/instance.js';
-import { formatHostPort } from '../../../common/lib/net/address.js';
 import type { AuthorizationResult, NamedRule, Verb } from '../../../common/model/access.js';
 import type { AuditAction, AuditEntry, Departure } from '../../../common/model/audit-records.js';
 import { NO_INDEX, type Revision } from '../../../common/model/id-types.js';
-import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../common/model/limits.js';
+import { PAGE_BYTES_MAX } from '../../../common/model/limits.js';
 import {
   extractNamespaceRoot,
   qualifyName,
@@ -267,7 +267,7 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
   findDepartures: {
     ...CATALOG_QUERY_DEFAULTS,
     execute: (tree, { find }, context) => {
-      const departures = searchDepartures(tree, find, context).map(withRelativeService);
+      const departures = searchDepartures(tree, find, context);
       return { type: 'departures', departures };
     },
   },
@@ -459,10 +459,7 @@ function belongsToCurrentNamespace(
   return ({ revision }) => revision > namespaceCreateRevision;
 }
 
-/**
- * Searches the most recent deregistration records by instance ID or address. Older ones are
- * skipped, because each record must be decoded to get its address.
- */
+/** Returns the departures that match a search, newest first. */
 function searchDepartures(
   tree: Tree,
   find: string,
@@ -474,14 +471,11 @@ function searchDepartures(
     isCurrent(details) &&
     tree.canRead(servicePath(details.service), identities);
   const text = find.toLowerCase();
-  const newestRecords: RecordedDeparture[] = [];
-  for (const record of [...tree.departuresSince(NO_INDEX)].reverse())
-    if (isVisible(record) && newestRecords.push(record) === PAGE_NODES_MAX) break;
-  return newestRecords
-    .map((record) => record.departure())
-    .filter(({ id, address, port }) =>
-      `${id} ${formatHostPort(address, port)}`.toLowerCase().includes(text),
-    );
+  return [...tree.departuresSince(NO_INDEX)]
+    .reverse()
+    .filter(isVisible)
+    .map((record) => withRelativeService(record.departure()))
+    .filter((departure) => matchesInstance(departure, text));
 }
 
 /** Returns the access rules of a namespace, plus the enforcement mode, which is cluster-wide. */

@@ -18,6 +18,7 @@ import {
   type RecentEvents as RecentEventList,
 } from '../../../common/model/cluster-events.js';
 import type { TreeEvent } from '../../../common/model/event.js';
+import { getHostName } from '../../../common/model/hosts.js';
 import { NO_INDEX, type Revision } from '../../../common/model/id-types.js';
 import { extractNamespaceRoot } from '../../../common/model/namespace.js';
 import { isWithin, lastPathSegment, parentPath, ROOT } from '../../../common/model/path.js';
@@ -32,6 +33,7 @@ import {
   COMMON_ATTRIBUTE_VALUES_MAX,
   LEADER_EVENTS_MAX,
   REPLAYED_DEPARTURES_MAX,
+  SEARCHABLE_CHANGES_MAX,
   TRACKED_DEPARTED_INSTANCES_MAX,
 } from '../limits.js';
 import { HealthEvents } from './health-events.js';
@@ -49,6 +51,8 @@ export class RecentEvents {
    * Sequence number for the next bulk change (a group of instances that joined or left together).
    */
   #nextBulkChangeNumber = 0;
+  /** The latest instances of the bulk changes, each of which names only its first few. */
+  readonly #searchable = new Fifo<SearchableChange>();
   readonly #departureIndex = new DepartureIndex();
   /** The bulk change that last counted each suspect, which the leader may unlist and list again. */
   readonly #suspectIndex = new DepartureIndex();
@@ -103,8 +107,8 @@ export class RecentEvents {
       const { service, id, time, revision, reason } = record.details;
       if (extractNamespaceRoot(service) !== ROOT) continue;
       const getAttributes = (): InstanceAttributes => {
-        const { address: host, member } = record.departure();
-        return { service, reason, host, member };
+        const { host, address, member } = record.departure();
+        return { service, reason, host: host ?? address, member };
       };
       this.#add(
         CHANGE_KIND_BY_REASON[reason],
@@ -135,22 +139,40 @@ export class RecentEvents {
 
   /**
    * Returns the events that lasted until `from` (milliseconds since the Unix epoch) or later. If
-   * `instance` is given, returns only the bulk change in which it last left.
+   * `instance` is given, returns only the bulk change in which it last left. With `find`, bulk
+   * changes list the instances whose name or host contains it.
    */
-  timeline(from: number, instance = ''): RecentEventList {
+  timeline(from: number, instance = '', find = ''): RecentEventList {
     if (instance !== '') {
       const events = this.#findDepartureEvent(instance).filter(({ until }) => until >= from);
       return { since: this.#since, events };
     }
     const bulkChanges = [...this.#bulkChanges].filter(({ until }) => until >= from);
+    const matchesByNumber = this.#findMatches(find.toLowerCase());
     const events = [
-      ...bulkChanges.map(({ event }) => event),
+      ...bulkChanges.map(({ event, number }) => {
+        const matches = matchesByNumber.get(number);
+        return matches === undefined ? event : { ...event, matches };
+      }),
       ...this.#healthEvents.since(from),
       ...this.#primaryEvents.since(from),
       ...this.#regionEvents.since(from),
       ...[...this.#leaders].filter(({ time }) => time >= from),
     ];
     return { since: this.#since, events: events.sort((a, b) => a.time - b.time) };
+  }
+
+  /** Returns the first few matching instances of each bulk change, by its sequence number. */
+  #findMatches(text: string): ReadonlyMap<number, readonly string[]> {
+    const matchesByNumber = new Map<number, string[]>();
+    if (text === '') return matchesByNumber;
+    for (const { name, host, number } of this.#searchable) {
+      const label = host ? `${name} on ${host}` : name;
+      const matches = matchesByNumber.get(number) ?? [];
+      if (matches.length < NAMES_MAX && label.toLowerCase().includes(text))
+        matchesByNumber.set(number, [...matches, label]);
+    }
+    return matchesByNumber;
   }
 
   /**
@@ -163,7 +185,7 @@ export class RecentEvents {
     return bulkChanges.map(({ event }) => ({ ...event, names: [instance] }));
   }
 
-  #recordDeparture({ node, owner, departureCause, data }: PendingDeparture): void {
+  #recordDeparture({ node, owner, departureCause, data, agentHost }: PendingDeparture): void {
     if (extractNamespaceRoot(node.path) !== ROOT) return;
     // When a suspect registers again, it has recovered, so do not record it as replaced.
     if (departureCause.cause === 'takeover' && owner?.placeholderKind === 'loss') return;
@@ -174,7 +196,11 @@ export class RecentEvents {
     // counted.
     if (departureCause.time >= this.#since) this.departures.add(service, reason);
     const getAttributes = (): InstanceAttributes => {
-      return { ...decodeAttributes(service, id, data), reason, member: owner?.member ?? '' };
+      return {
+        ...decodeAttributes(service, id, data, agentHost),
+        reason,
+        member: owner?.member ?? '',
+      };
     };
     const { time, revision } = departureCause;
     this.#add(CHANGE_KIND_BY_REASON[reason], {
@@ -190,7 +216,8 @@ export class RecentEvents {
     const getAttributes = (): InstanceAttributes => {
       const { member = '' } = this.#state.tree.sessionInfo(event.stat.owner) ?? {};
       const service = lastPathSegment(parentPath(path)!);
-      return { ...decodeAttributes(service, lastPathSegment(path), event.data), member };
+      const agentHost = this.#state.tree.extensions.get(path)?.health.annotations?.host;
+      return { ...decodeAttributes(service, lastPathSegment(path), event.data, agentHost), member };
     };
     return { name: path.slice(SERVICES_ROOT.length + 1), time, revision, getAttributes };
   }
@@ -201,10 +228,14 @@ export class RecentEvents {
     const isCounted =
       type === 'suspect' &&
       this.#suspectIndex.getBulkChangeNumber(change.name) === latestBulkChange?.number;
-    if (extendsLatest && !isCounted) latestBulkChange.add(change);
     const bulkChange = extendsLatest
       ? latestBulkChange
       : this.#startBulkChange(type, change, isPartial);
+    if (!extendsLatest || !isCounted) {
+      const host = bulkChange.add(change)?.host;
+      this.#searchable.push({ name: change.name, host, number: bulkChange.number });
+      if (this.#searchable.length > SEARCHABLE_CHANGES_MAX) this.#searchable.shift();
+    }
     if (type !== 'joined') this.#departureIndex.add(change.name, bulkChange.number);
     if (type === 'suspect') this.#suspectIndex.add(change.name, bulkChange.number);
   }
@@ -222,10 +253,16 @@ export class RecentEvents {
   }
 }
 
-function decodeAttributes(service: string, id: string, data: Uint8Array): InstanceAttributes {
+function decodeAttributes(
+  service: string,
+  id: string,
+  data: Uint8Array,
+  agentHost: string | undefined,
+): InstanceAttributes {
   const isSmallEnough = data.length <= COMMON_ATTRIBUTE_DATA_BYTES_MAX;
   const spec = isSmallEnough ? decodeSpec(service, id, data) : undefined;
-  return { service, zone: spec?.zone, host: spec?.address, version: spec?.tags.version };
+  const host = agentHost ?? (spec && getHostName(spec));
+  return { service, zone: spec?.zone, host, version: spec?.tags.version };
 }
 
 /** Matches an instance path in the default namespace, such as "/services/web/a". */
@@ -372,6 +409,15 @@ interface InstanceChange {
   readonly getAttributes: () => InstanceAttributes;
 }
 
+interface SearchableChange {
+  /** The instance name, as "service/id". */
+  readonly name: string;
+  /** Undefined if the instance was not sampled. */
+  readonly host: string | undefined;
+  /** The sequence number of its bulk change. */
+  readonly number: number;
+}
+
 type BulkChangeStats = {
   -readonly [Name in keyof Omit<
     BulkChangeEvent,
@@ -400,7 +446,6 @@ class BulkChange {
     this.number = number;
     const { time, revision } = firstChange;
     this.#stats = { type, time, until: time, revision, count: 0, sample: 0, isPartial };
-    this.add(firstChange);
   }
 
   accepts({ time }: InstanceChange): boolean {
@@ -409,18 +454,21 @@ class BulkChange {
     );
   }
 
-  add({ name, time, revision, getAttributes }: InstanceChange): void {
+  /** Counts an instance. Returns its attributes if it is sampled. */
+  add({ name, time, revision, getAttributes }: InstanceChange): InstanceAttributes | undefined {
     const stats = this.#stats;
     this.#event = undefined;
     stats.count++;
     stats.until = time;
     stats.revision = revision;
     if (this.#names.length < NAMES_MAX) this.#names.push(name);
-    if (stats.count > BULK_CHANGE_SAMPLE_MAX && stats.count % SAMPLING_INTERVAL !== 0) return;
+    if (stats.count > BULK_CHANGE_SAMPLE_MAX && stats.count % SAMPLING_INTERVAL !== 0)
+      return undefined;
     stats.sample++;
     const attributes = getAttributes();
     for (const attribute of COMMON_ATTRIBUTE_NAMES)
       if (attributes[attribute]) this.#countAttribute(attribute, attributes[attribute]);
+    return attributes;
   }
 
   get until(): number {

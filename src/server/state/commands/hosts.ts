@@ -26,7 +26,7 @@ import { WRITE } from '../../../common/model/node.js';
 import { comparePaths, lastPathSegment } from '../../../common/model/path.js';
 import { isHostEntryPath } from '../annotations/host-checks.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
-import { checkCapacity, checkReplacement } from '../drain-guard.js';
+import { checkCapacity, checkOverrideRevision, checkReplacement } from '../drain-guard.js';
 import { controlsService, hasPermissionsOf } from '../hosts/agent-permissions.js';
 import {
   findHostRow,
@@ -262,6 +262,8 @@ export function applyUndrainHost(body: UndrainHost, context: ApplyContext): Outc
   if ('type' in target) return target;
   const { drain, ...row } = target.row;
   if (drain === undefined) return DONE;
+  const rejection = checkOverrideRevision(`host ${row.name}`, drain, body.overrideRevision);
+  if (rejection !== undefined) return rejection;
   context.state.hosts.set(row);
   context.audit('hostUndrain', row.name, body);
   return DONE;

@@ -8,7 +8,7 @@ import type { ExpireOverride, SetOverride } from '../../../common/model/command.
 import type { DoneOutcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
 import { DELETE, WRITE } from '../../../common/model/node.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
-import { checkCapacity, checkReplacement } from '../drain-guard.js';
+import { checkCapacity, checkOverrideRevision, checkReplacement } from '../drain-guard.js';
 import { OVERRIDES_MAX } from '../limits.js';
 
 const AUDIT_ACTION_BY_OVERRIDE: Readonly<Record<SetOverride['action'], AuditAction>> = {
@@ -30,15 +30,18 @@ export function applyOverride(
   const path = instancePath(service, id);
   if (!canOverride(body, context)) return rejected('DENIED', path);
   const node = context.state.nodes.get(path);
+  const previous = overrides.get(path);
+  if (action === 'lift' && previous === undefined) return DONE;
   const rejection =
-    action === 'drain' && !body.force
-      ? (checkReplacement(`${service}/${id}`, overrides.get(path), until) ??
+    checkOverrideRevision(`${service}/${id}`, previous, body.overrideRevision) ??
+    (action === 'drain' && !body.force
+      ? (checkReplacement(`${service}/${id}`, previous, until) ??
         (node && checkCapacity(context.state, [node])))
-      : undefined;
+      : undefined);
   if (rejection !== undefined) return rejection;
   if (action === 'lift') {
-    if (!overrides.removeAt(path)) return DONE;
-  } else if (overrides.get(path) === undefined && !overrides.hasCapacity(context.root)) {
+    overrides.removeAt(path);
+  } else if (previous === undefined && !overrides.hasCapacity(context.root)) {
     return rejected(
       'TOO_LARGE',
       `there are ${overrides.size} overrides, and ${OVERRIDES_MAX} is the limit: remove some first`,

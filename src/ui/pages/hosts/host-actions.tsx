@@ -48,6 +48,7 @@ function buildDrainDialog({ host, impacts }: DrainPreview): Omit<ConfirmDialogSp
 }
 
 export function confirmHostUndrain({ name, drain }: HostRow): void {
+  const overrideRevision = String(drain!.revision);
   showConfirmDialog({
     title: `Undrain ${name} in ${clusterName()}?`,
     body: (
@@ -59,7 +60,7 @@ export function confirmHostUndrain({ name, drain }: HostRow): void {
     command: ({ reason }) => formatCommand(['undrain', '--host', name], { reason }),
     button: `Undrain ${name}`,
     execute: async ({ reason }) => {
-      await sendJson('DELETE', apiPath(['hosts', name, 'drain'], { reason }));
+      await sendJson('DELETE', apiPath(['hosts', name, 'drain'], { reason, overrideRevision }));
       return { text: `${name} is no longer drained.`, dedupeKey: name };
     },
   });

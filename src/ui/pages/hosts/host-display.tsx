@@ -13,9 +13,13 @@ const ICON_BY_STATE: Readonly<Record<HostState, IconName>> = {
   DOWN: 'broken',
 };
 
+export function getHostIcon({ state, instances }: HostRow): IconName {
+  const icon = ICON_BY_STATE[state];
+  return icon === 'healthy' && instances === 0 ? 'note' : icon;
+}
+
 export function HostIcon({ host }: { readonly host: HostRow }) {
-  const icon = ICON_BY_STATE[host.state];
-  return <Icon name={icon === 'healthy' && host.instances === 0 ? 'note' : icon} />;
+  return <Icon name={getHostIcon(host)} />;
 }
 
 /** Formats a host's instance counts, such as "2 of 3 UP". */

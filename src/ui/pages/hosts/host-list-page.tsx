@@ -35,7 +35,7 @@ export function HostsPage() {
       )}
       {all > 0 && rows.length === 0 && (
         <p class="empty">
-          <b>{matching === 0 ? `No host matches “${find}”.` : 'This page has no hosts.'}</b>{' '}
+          <b>No host matches “{find}”.</b>{' '}
           <a href={buildHref('hosts')}>Show all {formatInteger(all)}</a>
         </p>
       )}
@@ -70,7 +70,7 @@ function HostTable({ view, isPrevious }: Listing<HostsView>) {
           ))}
         </tbody>
       </table>
-      <Pager rows={view.rows.length} matching={view.matching} />
+      <Pager position={view} />
     </>
   );
 }

@@ -9,19 +9,19 @@ import { formatHostPort } from '../../../common/lib/net/address.js';
 import type { HostInstanceRow, HostRow } from '../../../common/model/ui-views.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { InstanceState, OverrideNote } from '../../components/instance-state.js';
+import { Pager } from '../../components/list-filter.js';
 import { Icon } from '../../components/status-icons.js';
-import { useView } from '../../data/view-feed.js';
-import { formatInteger } from '../../format/number-format.js';
-import { buildHref } from '../../router.js';
+import { useView, viewError } from '../../data/view-feed.js';
+import { buildHref, currentRoute } from '../../router.js';
 import { Loading } from '../overview-page.js';
 import { confirmHostDrain, confirmHostRemoval, confirmHostUndrain } from './host-actions.js';
 import { AgentStatus, formatHostState, HostIcon } from './host-display.js';
 
 export function HostPage({ name }: { readonly name: string }) {
-  const { view } = useView('host', { name }, name);
+  const { view } = useView('host', { name, from: currentRoute.value.query.from }, name);
+  if (viewError.value?.code === 'NO_NODE') return <UnknownHost name={name} />;
   if (view === undefined) return <Loading />;
   const { host, instances, frame } = view;
-  const isComplete = instances.length === host.instances;
   return (
     <>
       <p class="crumbs">
@@ -53,11 +53,21 @@ export function HostPage({ name }: { readonly name: string }) {
           </tbody>
         </table>
       )}
-      {!isComplete && (
-        <p class="pages">
-          {formatInteger(instances.length)} of {formatInteger(host.instances)} shown.
-        </p>
-      )}
+      <Pager position={view} />
+    </>
+  );
+}
+
+/** The banner above says that the host is unknown. */
+function UnknownHost({ name }: { readonly name: string }) {
+  return (
+    <>
+      <h1>
+        <bdi>{name}</bdi>
+      </h1>
+      <p>
+        <a href={buildHref('find', [], { text: name })}>Search its departures and events</a>
+      </p>
     </>
   );
 }

@@ -1,12 +1,13 @@
 /** The table of a service's instances, with expandable rows and per-instance actions. */
 
-import { signal } from '@preact/signals';
+import type { Signal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { describePrimaryStatus } from '../../../common/format/primary-status.js';
 import { describeLatency } from '../../../common/format/units.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import type {
   DepartedInstanceRow,
+  InstanceGroup,
   InstanceRow,
   ServicePageView,
   ServiceRow,
@@ -15,14 +16,16 @@ import {
   confirmDeregister,
   confirmDrain,
   confirmPromote,
-  undrain,
+  getOwnOverride,
+  liftOverrides,
 } from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { CopyButton } from '../../components/copy-button.js';
-import { ERROR_RATE_THRESHOLD, isHealthyRow } from '../../components/health-display.js';
+import { ERROR_RATE_THRESHOLD } from '../../components/health-display.js';
 import { InstanceState, OverrideNote } from '../../components/instance-state.js';
-import { type StableRow, useStableList } from '../../components/stable-list.js';
+import { buildPageHref } from '../../components/list-filter.js';
+import { useStableList } from '../../components/stable-list.js';
 import { Icon } from '../../components/status-icons.js';
 import { Age, Moment } from '../../components/time-display.js';
 import type { Listing } from '../../data/view-feed.js';
@@ -31,54 +34,55 @@ import { renderInlineCode } from '../../layout/error-banners.js';
 import { buildHref, currentRoute, updateQuery } from '../../router.js';
 import './instance-table.css';
 
-/** The IDs of the instances selected to be drained together. */
-export const selectedIds = signal<ReadonlySet<string>>(new Set());
+/** The IDs of the instances that are selected to be drained together. */
+export type Selection = Signal<ReadonlySet<string>>;
 
-export function InstanceTable({ view, isPrevious }: Listing<ServicePageView>) {
+export type InstanceTableProps = Listing<ServicePageView> & { readonly selection: Selection };
+
+export function InstanceTable({ view, isPrevious, selection }: InstanceTableProps) {
   const tableRef = useRef<HTMLTableElement>(null);
-  const { find, state, group = '' } = currentRoute.value.query;
-  const subject = `${view.service.name} ${find} ${state}`;
-  const { rows, updateNotice } = useStableList(tableRef, view.instances, ({ id }) => id, subject);
+  const { find, state, group = '', from } = currentRoute.value.query;
+  // Opening a row loads another view of the same list, in which the rows must not move.
+  const subject = `${find} ${state} ${group} ${from}`;
+  const loadedSubject = useRef(subject);
+  if (!isPrevious) loadedSubject.current = subject;
+  const list = view.opened === undefined ? view.instances : [view.opened, ...view.instances];
+  const { rows, updateNotice } = useStableList(
+    tableRef,
+    list,
+    ({ id }) => id,
+    loadedSubject.current,
+  );
   const departures = view.departures.filter(({ hasReturned }) => !hasReturned);
   const isFiltered = view.matching < view.service.instances;
   if (rows.length === 0 && isFiltered) return <NoMatchNotice service={view.service} />;
   if (rows.length === 0 && departures.length === 0) return null;
-  const groups = group === '' ? new Map([['', rows]]) : groupRowsBy(rows, group as Grouping);
-  const hasCalls = view.instances.some(({ calls }) => calls !== undefined);
-  const shown = isFiltered || group !== '' ? [] : departures;
+  const rowsByGroup = Map.groupBy(rows, ({ row }) => row.group);
+  const groups = new Map(view.groups?.map((it) => [it.name, it]));
+  const groupNames = [...new Set([...groups.keys(), ...rowsByGroup.keys()])].sort();
+  const context = { view, selection, hasCalls: list.some(({ calls }) => calls !== undefined) };
+  const shown = isFiltered || group !== '' || view.from > 0 ? [] : departures;
   return (
     <>
       {updateNotice}
-      <table ref={tableRef} class={isPrevious ? 'outdated' : ''}>
-        <TableHead hasCalls={hasCalls} />
-        <DepartedRows rows={shown.filter(({ isLoss }) => isLoss)} view={view} hasCalls={hasCalls} />
-        {[...groups].map(([name, groupRows]) => (
+      <table ref={tableRef} class={subject === loadedSubject.current ? '' : 'outdated'}>
+        <TableHead hasCalls={context.hasCalls} />
+        <DepartedRows rows={shown.filter(({ isLoss }) => isLoss)} {...context} />
+        {groupNames.map((name) => (
           <tbody key={name}>
-            {group !== '' && (
-              <tr class="group">
-                <th colSpan={10} scope="rowgroup">
-                  {group === 'address' ? 'host' : group} {name || 'not set'}{' '}
-                  <span class="faint">{formatGroupSummary(groupRows)}</span>
-                  {view.frame.may.operate && <DrainGroup view={view} rows={groupRows} />}
-                </th>
-              </tr>
-            )}
-            {groupRows.map(({ row, isRemoved }) => (
-              <InstanceTableRow
-                key={row.id}
-                row={row}
-                isRemoved={isRemoved}
-                view={view}
-                hasCalls={hasCalls}
-              />
-            ))}
+            {groups.has(name) && <GroupHeader view={view} group={groups.get(name)!} />}
+            {rowsByGroup
+              .get(name)
+              ?.map(({ row, isRemoved }) =>
+                isRemoved ? (
+                  <UnlistedRow key={row.id} id={row.id} />
+                ) : (
+                  <InstanceTableRow key={row.id} row={row} {...context} />
+                ),
+              )}
           </tbody>
         ))}
-        <DepartedRows
-          rows={shown.filter(({ isLoss }) => !isLoss)}
-          view={view}
-          hasCalls={hasCalls}
-        />
+        <DepartedRows rows={shown.filter(({ isLoss }) => !isLoss)} {...context} />
       </table>
     </>
   );
@@ -106,39 +110,62 @@ export function NoInstancesNotice({ name }: { readonly name: string }) {
   );
 }
 
-type Grouping = 'zone' | 'version' | 'address';
-type Rows = readonly StableRow<InstanceRow>[];
-
-function groupRowsBy(rows: Rows, groupingField: Grouping): Map<string, Rows> {
-  const names = [...new Set(rows.map(({ row }) => row[groupingField]))].sort();
-  return new Map(
-    names.map((name) => [name, rows.filter(({ row }) => row[groupingField] === name)]),
+/** Summarizes a group, such as a host or zone that is due for maintenance, and offers to drain it. */
+function GroupHeader({
+  view,
+  group,
+}: {
+  readonly view: ServicePageView;
+  readonly group: InstanceGroup;
+}) {
+  const { name, up, instances, matching, from, drainableIds } = group;
+  const listedCount = view.instances.filter((row) => row.group === name).length;
+  return (
+    <tr class="group">
+      <th colSpan={10} scope="rowgroup">
+        {currentRoute.value.query.group} <bdi>{name || 'not set'}</bdi>{' '}
+        <span class="faint">
+          {formatInteger(up)} of {formatInteger(instances)} UP
+          {matching < instances && `, ${formatInteger(matching)} matching`}
+          {listedCount < matching && `, ${listedCount} on this page`}
+        </span>{' '}
+        {listedCount < matching && from !== view.from && (
+          <a href={buildPageHref(from)}>
+            Show<span class="visually-hidden"> {name}</span>
+          </a>
+        )}
+        {view.frame.may.operate && drainableIds.length > 1 && (
+          <ActionButton onClick={() => confirmDrain(view.service.name, drainableIds)}>
+            Drain these {formatInteger(drainableIds.length)}
+          </ActionButton>
+        )}
+      </th>
+    </tr>
   );
 }
 
-function formatGroupSummary(rows: Rows): string {
-  const upCount = rows.filter(({ row, isRemoved }) => isHealthyRow(row) && !isRemoved).length;
-  return `${upCount} of ${rows.length} UP`;
-}
-
 /**
- * A button that drains all instances of a group, such as a host or zone that is due for
- * maintenance.
+ * Holds the position of an instance that has left the list while the user points at it. It may have
+ * recovered or moved to another page, so nothing that was known about it is displayed.
  */
-function DrainGroup({ view, rows }: { readonly view: ServicePageView; readonly rows: Rows }) {
-  const drainable = rows.filter(({ row, isRemoved }) => !isRemoved && row.override === undefined);
-  if (drainable.length < 2) return null;
-  const instances = drainable.map(({ row }) => row);
+function UnlistedRow({ id }: { readonly id: string }) {
   return (
-    <ActionButton onClick={() => confirmDrain(view.service, instances)}>
-      Drain these {drainable.length}
-    </ActionButton>
+    <tr class="gone">
+      <td />
+      <th scope="row" colSpan={9}>
+        <span class="open">
+          <bdi>{id}</bdi>
+        </span>
+        <p class="health-note">It is no longer in this list.</p>
+      </th>
+    </tr>
   );
 }
 
 /** The props shared by all rows of the table. */
 interface RowContext {
   readonly view: ServicePageView;
+  readonly selection: Selection;
   readonly hasCalls: boolean;
 }
 
@@ -187,11 +214,12 @@ function DepartedRow({
   hasCalls,
 }: RowContext & { readonly departures: DepartedInstanceRow }) {
   const { id, address, port, time, reason, isLoss } = departures;
+  const isBlocked = view.blocks.some((block) => block.id === id);
   return (
     <tr class="gone">
       <td>
         <Icon name={isLoss ? 'gone' : 'stopped'} />
-        {isLoss ? 'lost' : 'left'}
+        {isBlocked ? 'blocked' : isLoss ? 'lost' : 'left'}
       </td>
       <th scope="row">
         <bdi>{id}</bdi>
@@ -210,21 +238,15 @@ function DepartedRow({
   );
 }
 
-function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & StableRow<InstanceRow>) {
+function InstanceTableRow({ row, ...context }: RowContext & { readonly row: InstanceRow }) {
+  const { view, hasCalls } = context;
   const { id, state, isSuspect, address, port, zone, tags, joined, calls } = row;
   const isOpen = currentRoute.value.query.open === id;
   return (
     <>
-      <tr class={isRemoved ? 'gone' : `is-${state}`}>
+      <tr class={`is-${state}`}>
         <td>
-          {isRemoved ? (
-            <>
-              <Icon name="stopped" />
-              gone
-            </>
-          ) : (
-            <InstanceState state={isSuspect ? 'SUSPECT' : state} />
-          )}
+          <InstanceState state={isSuspect ? 'SUSPECT' : state} />
         </td>
         <th scope="row">
           <button
@@ -237,7 +259,12 @@ function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & Stabl
             <Icon name="next" />
           </button>
           {row.override && <OverrideNote override={row.override} />}
-          {!isRemoved && <StatusNotes row={row} />}
+          <StatusNotes row={row} />
+          {row === view.opened && (
+            <p class="health-note">
+              It is outside this page or filter, and listed because it is open.
+            </p>
+          )}
         </th>
         <td class="wide code">{formatHostPort(address, port)}</td>
         <td class="wide">{zone}</td>
@@ -248,12 +275,14 @@ function InstanceTableRow({ row, isRemoved, view, hasCalls }: RowContext & Stabl
           <Age of={joined} key={joined} /> ago
         </td>
         {hasCalls && <CallCells calls={calls} />}
-        <td class="actions">{!isRemoved && <RowActions row={row} view={view} />}</td>
+        <td class="actions">
+          <RowActions row={row} view={view} />
+        </td>
       </tr>
       {isOpen && (
         <tr class="opened">
           <td colSpan={10}>
-            <InstanceDetails row={row} view={view} />
+            <InstanceDetails row={row} {...context} />
           </td>
         </tr>
       )}
@@ -295,38 +324,35 @@ function CallCells({ calls }: { readonly calls: InstanceRow['calls'] }) {
 }
 
 function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: ServicePageView }) {
-  const { id, override } = row;
+  const { id } = row;
   const { service, frame } = view;
   if (!frame.may.operate) return null;
   // The drain of a host is lifted on its page.
-  if (override !== undefined && override.host === undefined) {
+  const override = getOwnOverride(row);
+  if (override !== undefined) {
+    const revisions = new Map([[id, override.revision]]);
     return (
-      <ActionButton onClick={() => void undrain(service.name, [id])}>
+      <ActionButton onClick={() => void liftOverrides(service.name, revisions, override.action)}>
         Undrain<span class="visually-hidden"> {id}</span>
       </ActionButton>
     );
   }
   return (
-    <ActionButton onClick={() => confirmDrain(service, [row])}>
+    <ActionButton onClick={() => confirmDrain(service.name, [id])}>
       Drain<span class="visually-hidden"> {id}</span>
     </ActionButton>
   );
 }
 
-function InstanceDetails({
-  row,
-  view,
-}: {
-  readonly row: InstanceRow;
-  readonly view: ServicePageView;
-}) {
+function InstanceDetails({ row, view, selection }: RowContext & { readonly row: InstanceRow }) {
   const { id, address, port, url, zone, version, weight, tags, joined, session } = row;
   const { service, frame } = view;
   const otherTags = Object.entries(tags).filter(([name]) => name !== 'version');
+  const isSelected = selection.value.has(id);
   const toggle = () => {
-    const updatedIds = new Set(selectedIds.value);
+    const updatedIds = new Set(selection.value);
     if (!updatedIds.delete(id)) updatedIds.add(id);
-    selectedIds.value = updatedIds;
+    selection.value = updatedIds;
   };
   return (
     <div class="details">
@@ -367,7 +393,12 @@ function InstanceDetails({
       {frame.may.operate && (
         <p class="buttons">
           <label>
-            <input type="checkbox" checked={selectedIds.value.has(id)} onChange={toggle} />
+            <input
+              type="checkbox"
+              checked={isSelected}
+              disabled={!isSelected && getOwnOverride(row) !== undefined}
+              onChange={toggle}
+            />
             Select for bulk drain
           </label>
           {row.primary !== undefined && row.primary !== 'current' && (

@@ -1,25 +1,30 @@
 /** The page of one service: its instances, recent departures, subscribers and settings. */
+import { useSignal } from '@preact/signals';
 import { formatHostPort } from '../../../common/lib/net/address.js';
-import type {
-  DepartedInstanceRow,
-  InstanceRow,
-  ServicePageView,
-} from '../../../common/model/ui-views.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../../../common/model/limits.js';
+import type { DepartedInstanceRow, ServicePageView } from '../../../common/model/ui-views.js';
 import { confirmDrain } from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { CopyButton } from '../../components/copy-button.js';
 import { CallStatsPanel, formatHealth, getHealthLevel } from '../../components/health-display.js';
 import { lazy } from '../../components/lazy.js';
-import { Filter, QuerySelect } from '../../components/list-filter.js';
+import { Filter, Pager, QuerySelect } from '../../components/list-filter.js';
 import { Icon } from '../../components/status-icons.js';
 import { Age, Moment, Since } from '../../components/time-display.js';
 import { formatActor } from '../../data/actor-name.js';
-import { type Listing, useView } from '../../data/view-feed.js';
+import { request } from '../../data/api-client.js';
+import { useView, viewError } from '../../data/view-feed.js';
 import { formatCount, formatInteger } from '../../format/number-format.js';
-import { buildHref, currentRoute } from '../../router.js';
+import { buildHref, currentRoute, withQuery } from '../../router.js';
 import { Loading } from '../overview-page.js';
-import { InstanceTable, NoInstancesNotice, selectedIds, TrafficText } from './instance-table.js';
+import { BlockList } from './block-list.js';
+import {
+  InstanceTable,
+  type InstanceTableProps,
+  NoInstancesNotice,
+  TrafficText,
+} from './instance-table.js';
 import { SubscribersTab } from './subscribers-tab.js';
 
 const GraphsTab = lazy(async () => (await import('./service-graphs.js')).GraphsTab);
@@ -30,19 +35,23 @@ const SplitPanel = lazy(async () => (await import('./split-panel.js')).SplitPane
 const SettingsForm = lazy(async () => (await import('./settings-form.js')).SettingsForm);
 
 export function ServicePage({ name }: { readonly name: string }) {
-  const { find, state, tag, zone, from, tab = '' } = currentRoute.value.query;
+  const { find, state, tag, zone, group, from, open, tab = '' } = currentRoute.value.query;
   const links = tab === 'subscribers' ? 'true' : '';
   const graphs = tab === 'graphs' ? 'true' : '';
-  const query = { name, find, state, tag, zone, from, links, graphs };
+  const query = { name, find, state, tag, zone, group, from, open, links, graphs };
   const { view, isPrevious } = useView('service', query, name);
-  if (view === undefined) return <Loading />;
+  const selection = useSignal<ReadonlySet<string>>(new Set());
+  if (view === undefined || viewError.value?.code === 'NO_NODE') return <Loading />;
   const { service, departures, subscribers } = view;
   const level = getHealthLevel(service);
   const more = view.hasMoreSubscribers ? '+' : '';
   const tabs: readonly (readonly [string, string])[] = [
     ['', `Instances ${formatInteger(service.instances)}`],
     ['graphs', 'Graphs'],
-    ['departures', `Departures ${formatInteger(departures.length)}`],
+    [
+      'departures',
+      `Departures ${departures.length}${departures.length === DEPARTURES_PER_SERVICE_MAX ? '+' : ''}`,
+    ],
     ...(subscribers === undefined
       ? []
       : [['subscribers', `Subscribers ${formatInteger(subscribers.length)}${more}`] as const]),
@@ -82,7 +91,8 @@ export function ServicePage({ name }: { readonly name: string }) {
         ))}
       </nav>
       {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
-      {tab === '' && <InstancesTab view={view} isPrevious={isPrevious} />}
+      {(tab === '' || tab === 'departures') && <BlockList view={view} />}
+      {tab === '' && <InstancesTab view={view} isPrevious={isPrevious} selection={selection} />}
       {tab === 'graphs' &&
         (view.graphs ? <GraphsTab name={name} graphs={view.graphs} /> : <Loading />)}
       {tab === 'departures' && <DeparturesTab view={view} />}
@@ -103,42 +113,48 @@ const GROUP_OPTIONS = [
   ['', 'none'],
   ['zone', 'zone'],
   ['version', 'version'],
-  ['address', 'host'],
+  ['host', 'host'],
 ] as const;
 
-const COPY_FORMATS: readonly (readonly [string, (row: InstanceRow) => string])[] = [
-  ['names', ({ id }) => id],
-  ['URLs', ({ url }) => url],
-];
+const COPY_FORMATS = [
+  ['names', 'id'],
+  ['URLs', 'url'],
+] as const;
 
-function InstancesTab({ view, isPrevious }: Listing<ServicePageView>) {
-  const { instances, matching, service, frame } = view;
+/** Returns one line for each instance that matches the filters, on whichever page it is. */
+async function fetchLines(name: string, property: 'id' | 'url'): Promise<string> {
+  const { find, state, tag, zone } = currentRoute.peek().query;
+  const query = { name, find, state, tag, zone, names: 'true' };
+  const { names }: ServicePageView = await (
+    await request(withQuery('views/service', query))
+  ).json();
+  return names!.map((instance) => instance[property]).join('\n');
+}
+
+function InstancesTab(props: InstanceTableProps) {
+  const { view } = props;
+  const { service, frame } = view;
   return (
     <>
       <div class="filters">
-        <Filter label="Filter by name, address or tag" />
+        <Filter label="Filter by name, host, zone or tag" />
         <QuerySelect label="State" name="state" options={STATE_OPTIONS} />
         <QuerySelect label="Group by" name="group" options={GROUP_OPTIONS} />
         <span class="right">
-          {COPY_FORMATS.map(([formatName, toText]) => (
+          {COPY_FORMATS.map(([formatName, property]) => (
             <CopyButton
               key={formatName}
-              text={() => instances.map(toText).join('\n')}
-              description={`of these instances`}
+              text={() => fetchLines(service.name, property)}
+              description="of all matching instances"
               label={`Copy ${formatName}`}
             />
           ))}
         </span>
       </div>
       {service.instances === 0 && !view.regions && <NoInstancesNotice name={service.name} />}
-      {frame.may.operate && <SelectionBar view={view} />}
-      <InstanceTable view={view} isPrevious={isPrevious} />
-      {matching > instances.length && (
-        <p class="pages">
-          {formatInteger(instances.length)} of {formatInteger(matching)} shown. Narrow the filter,
-          or run <code>{formatCommand(['instances', service.name])}</code> to list all.
-        </p>
-      )}
+      {frame.may.operate && <SelectionBar {...props} />}
+      <InstanceTable {...props} />
+      <Pager position={view} />
       {view.otherTraffic?.map((text) => (
         <TrafficText key={text} text={text} />
       ))}
@@ -146,22 +162,19 @@ function InstancesTab({ view, isPrevious }: Listing<ServicePageView>) {
   );
 }
 
-function SelectionBar({ view }: { readonly view: ServicePageView }) {
-  const selected = view.instances.filter(({ id }) => selectedIds.value.has(id));
-  if (selected.length === 0) return null;
+function SelectionBar({ view, selection }: InstanceTableProps) {
+  const ids = [...selection.value];
+  if (ids.length === 0) return null;
+  const clear = () => {
+    selection.value = new Set();
+  };
   return (
     <p class="chosen">
-      {formatCount(selected.length, 'instance')} selected
-      <ActionButton onClick={() => confirmDrain(view.service, selected)}>
-        Drain {selected.length}
+      {formatCount(ids.length, 'instance')} selected
+      <ActionButton onClick={() => confirmDrain(view.service.name, ids, clear)}>
+        Drain {ids.length}
       </ActionButton>
-      <button
-        type="button"
-        class="quiet"
-        onClick={() => {
-          selectedIds.value = new Set();
-        }}
-      >
+      <button type="button" class="quiet" onClick={clear}>
         Clear selection
       </button>
     </p>
@@ -195,11 +208,17 @@ function DeparturesTab({ view }: { readonly view: ServicePageView }) {
     );
   }
   return (
-    <ul class="departures">
-      {groupDepartures(departures).map((rows) => (
-        <DepartureGroup key={`${rows[0]!.id} ${rows[0]!.time}`} rows={rows} />
-      ))}
-    </ul>
+    <>
+      <ul class="departures">
+        {groupDepartures(departures).map((rows) => (
+          <DepartureGroup key={`${rows[0]!.id} ${rows[0]!.time}`} rows={rows} />
+        ))}
+      </ul>
+      <p class="pages">
+        The cluster retains the last {DEPARTURES_PER_SERVICE_MAX} departures of a service.
+        <a href={buildHref('events', [], { kind: 'instances', find: name })}>Show all as events</a>
+      </p>
+    </>
   );
 }
 

@@ -10,6 +10,7 @@ import {
   ERROR_RATE_THRESHOLD,
   formatHealth,
   getHealthLevel,
+  STATES,
 } from '../../components/health-display.js';
 import { Filter, Pager, QuerySelect } from '../../components/list-filter.js';
 import { type StableRow, useStableList } from '../../components/stable-list.js';
@@ -17,7 +18,7 @@ import { Icon } from '../../components/status-icons.js';
 import { Age } from '../../components/time-display.js';
 import { type Listing, useView } from '../../data/view-feed.js';
 import { formatInteger, formatPercent, formatRate } from '../../format/number-format.js';
-import { buildHref, currentRoute, updateQuery } from '../../router.js';
+import { buildHref, currentRoute, type Query, updateQuery } from '../../router.js';
 import { Loading } from '../overview-page.js';
 import { Sparkline } from './sparkline.js';
 import { StatsGapNotice } from './stats-gap-notice.js';
@@ -29,9 +30,14 @@ const SORT_OPTIONS = [
   ['failed', 'most failures first'],
 ] as const;
 
+const STATE_OPTIONS = [
+  ['', 'any'] as const,
+  ...STATES.map(([key, label]) => [key, label] as const),
+];
+
 export function ServicesPage() {
-  const { find = '', problems = '', order = '', from = '' } = currentRoute.value.query;
-  const { view, isPrevious } = useView('services', { find, problems, order, from });
+  const { find = '', problems = '', state = '', order = '', from = '' } = currentRoute.value.query;
+  const { view, isPrevious } = useView('services', { find, problems, state, order, from });
   if (view === undefined) return <Loading />;
   return (
     <>
@@ -55,14 +61,15 @@ export function ServicesPage() {
           />
           Only unhealthy services
         </label>
+        <QuerySelect label="With instances" name="state" options={STATE_OPTIONS} />
         <QuerySelect label="Sort" name="order" options={SORT_OPTIONS} />
       </div>
       {view.rows.length === 0 ? (
-        <NoMatchNotice view={view} find={find} />
+        <NoMatchNotice view={view} isPrevious={isPrevious} />
       ) : (
         <ServiceTable
           view={view}
-          subject={`${find} ${problems} ${order} ${from}`}
+          subject={`${find} ${problems} ${state} ${order} ${from} ${isPrevious}`}
           isPrevious={isPrevious}
         />
       )}
@@ -70,7 +77,13 @@ export function ServicesPage() {
   );
 }
 
-function NoMatchNotice({ view, find }: { readonly view: ServicesView; readonly find: string }) {
+function describeNoMatch({ find, problems, state }: Query): string {
+  if (state || (find && problems)) return 'No service matches these filters.';
+  return find ? `No service matches “${find}”.` : 'All services are healthy.';
+}
+
+function NoMatchNotice({ view, isPrevious }: Listing<ServicesView>) {
+  if (isPrevious) return <Loading />;
   const unfilteredHref = buildHref('services');
   if (view.all === 0) {
     return (
@@ -82,8 +95,7 @@ function NoMatchNotice({ view, find }: { readonly view: ServicesView; readonly f
   }
   return (
     <p class="empty">
-      <b>{find === '' ? 'All services are healthy.' : `No service matches “${find}”.`}</b>{' '}
-      {formatInteger(view.all)} in total.{' '}
+      <b>{describeNoMatch(currentRoute.value.query)}</b> {formatInteger(view.all)} in total.{' '}
       {view.closest.length > 0 && (
         <>
           Did you mean:{' '}
@@ -135,7 +147,7 @@ function ServiceTable({
         </tbody>
       </table>
       {hasCalls && view.gap && <StatsGapNotice gap={view.gap} />}
-      <Pager rows={view.rows.length} matching={view.matching} />
+      <Pager position={view} />
     </>
   );
 }

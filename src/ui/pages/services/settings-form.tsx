@@ -18,6 +18,7 @@ import { formatCommand } from '../../components/cli-command.js';
 import { showConfirmDialog } from '../../components/confirm-dialog.js';
 import { Icon } from '../../components/status-icons.js';
 import { canAct } from '../../data/view-feed.js';
+import { useLeaveWarning } from '../../router.js';
 import { updateRelease, updateSettings } from './settings-write.js';
 
 /**
@@ -141,6 +142,7 @@ export function SettingsForm({ view }: { readonly view: ServicePageView }) {
     Object.entries(edits.value).filter(([name, text]) => text !== (current[name] ?? '')),
   );
   const hasChanges = Object.keys(changes).length > 0;
+  useLeaveWarning(hasChanges ? `Discard the unsaved settings of ${view.service.name}?` : undefined);
   const error = hasChanges ? validateChanges(view, changes) : undefined;
   const discard = () => {
     edits.value = {};

@@ -56,7 +56,8 @@ export function confirmResume(view: ServicePageView, rollout: RolloutView): void
     title: `Resume the rollout of ${name} in ${view.frame.cluster}?`,
     body: (
       <p>
-        {formatVersionTag(stored.split)} continues from {stored.split.weight} %.
+        {formatVersionTag(stored.split)} has {stored.split.weight} %. The pause counts towards the
+        duration of this step, so the rollout may advance at once.
       </p>
     ),
     command: () => formatCommand(['rollout', 'resume', name]),

@@ -207,16 +207,18 @@ test('the search view finds registered instances, departed instances with the re
   await send('DELETE', 'services/shop/instances/till-2');
   await send('PUT', 'nodes/tills', 'two');
   const { instances, departures: departed, values } = await fetchView('find', 'text=TILL');
-  expect(instances).toEqual([{ service: 'shop', id: 'till-1' }]);
-  expect(departed).toMatchObject([{ service: 'shop', id: 'till-2' }]);
-  expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
+  expect(instances.rows).toMatchObject([{ service: 'shop', id: 'till-1', state: 'UP' }]);
+  expect(departed.rows).toMatchObject([{ service: 'shop', id: 'till-2' }]);
+  expect(redactSession(departed.rows[0]!.text)).toMatchInlineSnapshot(
     `"It deregistered itself or closed its session: its process was stopped, its agent or mirror removed it, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
   );
   expect(values).toEqual(['/tills']);
-  expect((await fetchView('find', 'text=team')).instances).toHaveLength(1);
-  expect((await fetchView('find', 'text=shop')).services).toMatchObject([{ name: 'shop', up: 1 }]);
+  expect((await fetchView('find', 'text=team')).instances.rows).toHaveLength(1);
+  expect((await fetchView('find', 'text=shop')).services.rows).toMatchObject([
+    { name: 'shop', up: 1 },
+  ]);
   await register('shop/till-2');
-  expect((await fetchView('find', 'text=till')).departures).toEqual([]);
+  expect((await fetchView('find', 'text=till')).departures.rows).toEqual([]);
 });
 
 /**

@@ -48,6 +48,7 @@ import {
 } from '../../../../support/state/driver.js';
 import { acquire, openLockSession } from '../../../../support/state/key-locks.js';
 import { createRandom, makeBatchFromEntries } from '../../../../support/storage/wal-support.js';
+import { OPERATOR_BODIES, OPERATOR_ROWS } from './operator-examples.js';
 import { RECHECK_BODIES, RECHECK_ROWS } from './recheck-examples.js';
 import { REGION_BODIES, REGION_ROWS } from './region-examples.js';
 
@@ -278,6 +279,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     actor: '',
     actorReason: '',
   },
+  ...OPERATOR_ROWS,
   'an audit entry': {
     table: 'audit',
     revision: toRevision(61),
@@ -664,6 +666,7 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
     check: { id: 'db', kind: 'custom', status: 'warning', output: 'slow' },
   },
   ...RECHECK_BODIES,
+  ...OPERATOR_BODIES,
   'the removal of a check': { kind: 'removeCheck', ...REGISTRATION, checkId: 'db' },
   'the result of a check': {
     kind: 'reportCheck',

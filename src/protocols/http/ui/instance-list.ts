@@ -1,0 +1,93 @@
+/** Filters, groups and pages the instances of a service. Counts cover all pages. */
+
+import { matchesInstance } from '../../../common/catalog/instance-search.js';
+import { groupBy } from '../../../common/lib/collections/group-by.js';
+import { getHostName, toHostKey } from '../../../common/model/hosts.js';
+import { getDisplayState, type Instance, isHealthy } from '../../../common/model/instance.js';
+import type { InstanceGroup, ListPage } from '../../../common/model/ui-views.js';
+import { parseChoice, parseSearchText, type Query, selectPage } from './query-params.js';
+
+/** Up to this many groups are all listed on every page, so that an operator can compare them. */
+const ALWAYS_LISTED_GROUPS_MAX = 20;
+
+const GROUP_NAME_GETTERS: Readonly<Record<string, (instance: Instance) => string>> = {
+  zone: ({ zone }) => zone,
+  version: ({ tags }) => tags.version ?? '',
+  host: (instance) => toHostKey(getHostName(instance)),
+};
+
+export interface InstanceList {
+  /** The matching instances of all pages. */
+  readonly matches: readonly Instance[];
+  readonly page: ListPage<Instance>;
+  /** The instance that the query opens, if it is not on the page. */
+  readonly opened: Instance | undefined;
+  readonly groups: readonly InstanceGroup[] | undefined;
+  readonly getGroupName: (instance: Instance) => string;
+}
+
+export function listInstances(instances: readonly Instance[], query: Query): InstanceList {
+  const getter = parseChoice(GROUP_NAME_GETTERS, query.group);
+  const getGroupName = getter ?? (() => '');
+  const isMatch = createFilter(query);
+  const allGroups = [...groupBy(instances, getGroupName)]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .map(([name, all]) => ({
+      name,
+      all,
+      matches: all.filter(isMatch).sort(compareUnhealthyFirst),
+    }));
+  const matches = allGroups.flatMap((group) => group.matches);
+  const page = selectPage(matches, query);
+  const isOpened = ({ id }: Instance) => id === query.open;
+  const opened = page.rows.some(isOpened) ? undefined : instances.find(isOpened);
+  const listedNames = new Set([...page.rows, ...(opened ? [opened] : [])].map(getGroupName));
+  const groups = getter && summarizeGroups(allGroups, listedNames);
+  return { matches, page, opened, groups, getGroupName };
+}
+
+interface GroupedInstances {
+  readonly name: string;
+  readonly all: readonly Instance[];
+  readonly matches: readonly Instance[];
+}
+
+function summarizeGroups(
+  groups: readonly GroupedInstances[],
+  listedNames: ReadonlySet<string>,
+): InstanceGroup[] {
+  const areFew = groups.length <= ALWAYS_LISTED_GROUPS_MAX;
+  const summaries: InstanceGroup[] = [];
+  let from = 0;
+  for (const { name, all, matches } of groups) {
+    if (listedNames.has(name) || (areFew && matches.length > 0))
+      summaries.push({
+        name,
+        from,
+        matching: matches.length,
+        instances: all.length,
+        up: all.filter(isHealthy).length,
+        drainableIds: matches.filter(({ override }) => !override).map(({ id }) => id),
+      });
+    from += matches.length;
+  }
+  return summaries;
+}
+
+const STATE_RANKS = ['DOWN', 'SUSPECT', 'DRAINING', 'STARTING', 'UP'];
+
+export function compareUnhealthyFirst(a: Instance, b: Instance): number {
+  const rank = (instance: Instance): number => STATE_RANKS.indexOf(getDisplayState(instance));
+  return rank(a) - rank(b) || (a.id < b.id ? -1 : 1);
+}
+
+/** `tag` has the form "version=7". */
+function createFilter({ find, state = '', tag = '', zone = '' }: Query) {
+  const text = parseSearchText(find);
+  const [name = '', ...value] = tag.split('=');
+  return (instance: Instance): boolean =>
+    (state === '' || getDisplayState(instance) === state.toUpperCase()) &&
+    (tag === '' || instance.tags[name] === value.join('=')) &&
+    (zone === '' || instance.zone === zone) &&
+    (text === '' || matchesInstance(instance, text));
+}
