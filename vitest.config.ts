@@ -18,7 +18,8 @@ import { DEFAULT_SEED, FIXED_SEED, FOLDERS, TIMED_OUT } from './test/tiers.mjs';
  */
 const isBuilt = process.env.ROLLCALL_TEST_BUILT !== undefined;
 const SOURCES = isBuilt && {
-  alias: [{ find: /^(\.\.\/)+src\//, replacement: join(root, 'dist/') }],
+  // The web UI is built as one bundle, so its modules are compiled on import.
+  alias: [{ find: /^(\.\.\/)+src\/(?!ui\/)/, replacement: join(root, 'dist/') }],
   server: { deps: { external: [/\/dist\//] } },
 };
 
