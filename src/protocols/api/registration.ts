@@ -63,11 +63,22 @@ export function toInstanceSpec(
 ): InstanceSpec | RollcallError {
   const state = message.state === 0 ? 'UP' : fromStateEnum(message.state);
   if (state === undefined) return invalidArgument(`unknown state ${message.state}`);
+  // The defaults of omitted fields exist only on the message's prototype, so a spread loses them.
+  const { service, port } = message;
   const address = message.address || caller.address;
-  const id = message.id || generateCandidateIds({ address, port: message.port })[0]!;
+  const id = message.id || generateCandidateIds({ address, port })[0]!;
   const protocol = message.protocol || undefined;
   const registeredAt = message.registeredAt || caller.registeredAt;
-  const spec = applySpecDefaults({ ...message, id, address, protocol, state, registeredAt });
+  const spec = applySpecDefaults({
+    ...message,
+    service,
+    port,
+    id,
+    address,
+    protocol,
+    state,
+    registeredAt,
+  });
   const validationError = validateSpec(spec, isPortOptional);
   if (validationError !== undefined) return invalidArgument(validationError);
   const { curatorFields } = message;
