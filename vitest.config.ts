@@ -23,12 +23,6 @@ const SOURCES = isBuilt && {
   server: { deps: { external: [/\/dist\//] } },
 };
 
-/**
- * Makes V8 optimize only very hot functions, which saves a tenth of the CPU time of short tests.
- * Later versions of Node.js do not have this flag.
- */
-const SHORT_TEST_FLAGS = process.version.startsWith('v20.') ? ['--interrupt-budget=1000000'] : [];
-
 type Folder = keyof typeof FOLDERS;
 
 /** The seed of all tiers except `npm test`. */
@@ -45,10 +39,7 @@ function project(folder: Folder, seed: number) {
     provide: { folder, seed },
     isolate: rules.processes,
     // Many tests provoke the SDK's warnings, which would bury the results.
-    execArgv: [
-      '--disable-warning=RollcallWarning',
-      ...(seed === FIXED_SEED ? SHORT_TEST_FLAGS : []),
-    ],
+    execArgv: ['--disable-warning=RollcallWarning'],
     // Retry only under scripts/test.mjs, whose report checks and prints every retry.
     retry: isBuilt && rules.realTime ? { count: 1, condition: TIMED_OUT } : 0,
     // In-process tests often wait for a disk or a timer, so they can use more workers. Slow tests

@@ -31,7 +31,7 @@ const CLI_ENTRY_POINTS = {
  * file, of which tree shaking leaves a member a small part.
  */
 const BUNDLED_PACKAGES =
-  /^(commander|@grpc|@js-sdsl|grpc-health-check|protobufjs|@protobufjs|long|lodash\.camelcase|valibot|cross-spawn|which|isexe|path-key|shebang-(command|regex))(\/|$)/;
+  /^(commander|@grpc|@js-sdsl|grpc-health-check|protobufjs|@protobufjs|long|lodash\.camelcase|valibot|cross-spawn|path-key|shebang-(command|regex))(\/|$)/;
 
 /** Matches the pure modules, which import no package and which a member needs nearly all of. */
 const CORE_MODULE_PATTERN =
@@ -75,7 +75,7 @@ const minifyServerChunksPlugin = {
       return !chunk.isEntry && importers.every((importer) => serverChunks.has(importer));
     };
     // A chunk that only server chunks import is a server chunk too. Repeat until no more are found.
-    for (let addedChunks = [...serverChunks]; addedChunks.length > 0; ) {
+    for (let addedChunks = [...serverChunks]; addedChunks.length > 0;) {
       addedChunks = chunks.filter((chunk) => !serverChunks.has(chunk) && isOnlyUsedByServer(chunk));
       for (const chunk of addedChunks) serverChunks.add(chunk);
     }
@@ -119,7 +119,7 @@ function createCliChunks() {
   return { plugin: { name: 'cli-chunks', buildEnd }, groups };
 }
 
-/** Bundles the CLI as CommonJS, the only format for which Node.js 20 can use cached code. */
+/** Bundles the CLI as CommonJS, the only format that the launcher can run from cached code. */
 export async function bundleCommand() {
   const input = Object.fromEntries(
     Object.entries(CLI_ENTRY_POINTS).map(([name, file]) => [name, join(root, 'dist', file)]),

@@ -4,20 +4,10 @@ import { join } from 'node:path';
 import { npm } from './npm.mjs';
 import { buildIsCurrent, documentsAreCurrent, packagesAreCurrent, root } from './staleness.mjs';
 
-/**
- * Throws unless the running Node.js satisfies `engines.node` in package.json. Supports the forms
- * `^major.minor…` (one release line) and `>=major…` (that line and all later ones).
- */
+/** Throws unless the running Node.js satisfies `engines.node` in package.json, which is `>=MAJOR`. */
 function checkNode() {
   const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  const isSupported = engines.node.split(' || ').some((part) => {
-    const [, operator, minMajor, minMinor] = /^(\^|>=)(\d+)\.(\d+)/.exec(part);
-    return major === Number(minMajor)
-      ? minor >= Number(minMinor)
-      : operator === '>=' && major > Number(minMajor);
-  });
-  if (isSupported) return;
+  if (Number.parseInt(process.versions.node, 10) >= Number(engines.node.slice('>='.length))) return;
   throw new Error(
     `Rollcall requires Node.js ${engines.node}, but this is ${process.versions.node}`,
   );

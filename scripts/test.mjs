@@ -112,7 +112,7 @@ async function run(options) {
   );
   process.env.ROLLCALL_TEST_SEED = String(seed);
   process.env.ROLLCALL_TEST_BUILT = '1';
-  // Thousands of processes load the same code. Node.js 20 ignores this variable.
+  // Thousands of processes load the same code.
   process.env.NODE_COMPILE_CACHE = join(root, 'node_modules', '.cache', 'compiled');
   const report = new TestReport(print, { paths, timings: options.timings });
   await withLeakCheck(report, () =>

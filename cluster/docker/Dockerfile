@@ -1,6 +1,6 @@
 # Build from the repository root:
 #   npm pack && docker build -t rollcall:0.1.0 -f cluster/docker/Dockerfile .
-FROM node:24-bookworm-slim AS package
+FROM node:26-bookworm-slim AS package
 COPY rollcall-*.tgz /tmp/
 # Keeps only the native binaries for Linux.
 RUN npm install --global --prefix /rollcall /tmp/rollcall-*.tgz \
@@ -9,7 +9,7 @@ RUN npm install --global --prefix /rollcall /tmp/rollcall-*.tgz \
 # The runtime image omits npm, which members do not need, and keeps a shell for operators.
 FROM debian:bookworm-slim
 RUN apt-get update \
- && apt-get install --yes --no-install-recommends ca-certificates tini \
+ && apt-get install --yes --no-install-recommends ca-certificates libatomic1 tini \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --uid 10001 --home-dir /var/lib/rollcall --create-home --shell /usr/sbin/nologin rollcall \
  && install --directory --mode 700 --owner 10001 --group 10001 /var/backups/rollcall

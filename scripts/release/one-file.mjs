@@ -5,7 +5,7 @@
  * written to disk, and only when a member runs.
  */
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rolldown } from 'rolldown';
@@ -14,7 +14,6 @@ import { listFiles, root } from '../staleness.mjs';
 
 const CLI_DIR = join(root, 'dist', 'cli');
 const MODULES = join(root, 'node_modules');
-const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
 
 const PROGRAM = 'main.cjs';
 const CODE_CACHE_ASSET = 'compiled';
@@ -210,11 +209,11 @@ export async function buildSingleExecutable(outDir, version, node = process.exec
     const prebuilds = join(MODULES, 'classic-level', 'prebuilds', `linux-${architecture}`);
     const file = architecture === 'arm64' ? 'classic-level.armv8.node' : 'classic-level.node';
     const levelAddonPath = join(prebuilds, file);
-    const blob = join(workDir, 'blob');
+    const name = `rollcall-${version}-linux-${architecture}`;
     writeFileSync(join(workDir, 'start.cjs'), BOOTSTRAP_SOURCE);
     const settings = {
       main: join(workDir, 'start.cjs'),
-      output: blob,
+      output: join(outDir, name),
       disableExperimentalSEAWarning: true,
       assets: {
         ...Object.fromEntries(names.map((name) => [name, join(root, name)])),
@@ -225,12 +224,7 @@ export async function buildSingleExecutable(outDir, version, node = process.exec
       },
     };
     writeFileSync(join(workDir, 'sea.json'), JSON.stringify(settings));
-    run(node, '--experimental-sea-config', join(workDir, 'sea.json'));
-    const name = `rollcall-${version}-linux-${architecture}`;
-    copyFileSync(node, join(outDir, name));
-    const target = [join(outDir, name), 'NODE_SEA_BLOB', blob];
-    const inject = join(MODULES, 'postject', 'dist', 'cli.js');
-    run(process.execPath, inject, ...target, '--sentinel-fuse', FUSE);
+    run(node, '--build-sea', join(workDir, 'sea.json'));
     return name;
   } finally {
     rmSync(workDir, { recursive: true, force: true });

@@ -4,7 +4,7 @@
  */
 import type { Client, Discovery, InstanceSet } from '../client/index.js';
 import { ViewBudget } from '../common/admission/view-budget.js';
-import { memoizeWeak } from '../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../common/lib/collections/memoize.js';
 import { getMemoryBudgets } from '../common/lib/memory/process-memory.js';
 
 export interface DiscoveryLease {

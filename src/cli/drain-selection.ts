@@ -1,7 +1,6 @@
 /** What `rollcall drain TARGET -- COMMAND` drains, and which instances it expects afterwards. */
 
 import type { Client, DrainOptions, Instance, Override } from '../client/index.js';
-import { groupBy } from '../common/lib/collections/group-by.js';
 import { namesOtherHost } from '../common/model/hosts.js';
 import { getDisplayState } from '../common/model/instance.js';
 import { hasReason } from '../common/model/instance-status.js';
@@ -68,7 +67,7 @@ export function selectHost(client: Client, name: string): DrainSelection {
       return host?.instances.filter((it) => !namesOtherHost(it, host) && !isKeptOut(it)) ?? [];
     },
     listGoals: (before) =>
-      [...groupBy(before, ({ service }) => service)].map(([service, { length }]) => ({
+      [...Map.groupBy(before, ({ service }) => service)].map(([service, { length }]) => ({
         service,
         count: length,
       })),

@@ -3,7 +3,6 @@
 import type { Client, Host, Instance } from '../client/index.js';
 import { describeAgentProblems } from '../common/format/hosts.js';
 import { describeAge, describeUntil } from '../common/format/units.js';
-import { groupBy } from '../common/lib/collections/group-by.js';
 import { isProbe } from '../common/model/health-check.js';
 import { getAgentDownTime, toHostKey } from '../common/model/hosts.js';
 import { hasPort } from '../common/model/instance.js';
@@ -95,7 +94,7 @@ export async function fetchEndpointSharers(client: Client, instance: Instance): 
  */
 export function findSharedEndpoints(instances: readonly Instance[]): (readonly Instance[])[] {
   const toKey = ({ address, port }: Instance) => `${toHostKey(address)} ${port}`;
-  return [...groupBy(instances.filter(hasPort), toKey).values()].filter(
+  return [...Map.groupBy(instances.filter(hasPort), toKey).values()].filter(
     (group) => group.length > 1 && group.some(({ checks }) => checks?.some(isProbe)),
   );
 }

@@ -10,14 +10,13 @@ import {
   PLAIN_URL,
 } from '../common/catalog/url-parts.js';
 import { count } from '../common/format/units.js';
-import { groupBy } from '../common/lib/collections/group-by.js';
 import { describeInstanceName } from './option-parsers.js';
 
 /** Maximum number of different URLs to list. */
 const LISTED_MAX = 10;
 
 export function explainUrlParts(instances: readonly Instance[]): string[] {
-  const groups = groupBy(
+  const groups = Map.groupBy(
     instances.filter((it) => isRoutable(it) && !matchesAssumption(it, PLAIN_URL)),
     (it) => formatServiceUrl(it.service, getUrlParts(it)),
   );

@@ -10,7 +10,6 @@ import { describeRemedy } from '../common/catalog/capacity-guard.js';
 import { SERVICES_ROOT } from '../common/codec/instance.js';
 import { describeActor } from '../common/format/actors.js';
 import { count, describeDuration } from '../common/format/units.js';
-import { groupBy } from '../common/lib/collections/group-by.js';
 import { sleep } from '../common/lib/time/timeout.js';
 import { LOCAL_ONLY } from '../common/model/regions.js';
 import { getCommandDeps } from './command-deps.js';
@@ -117,7 +116,7 @@ export async function computeImpact(
   const impacts: DrainImpact[] = [];
   // Query the services sequentially, because an action on a whole subtree may affect hundreds of
   // them.
-  for (const [service, instances] of groupBy(names, (name) => name.service)) {
+  for (const [service, instances] of Map.groupBy(names, (name) => name.service)) {
     const ids = instances.map(({ id }) => id);
     impacts.push(...(await client.admin.previewDrain({ service, ids })).impacts);
   }

@@ -2,7 +2,6 @@
  * Derives the holders and waiters of locks, semaphores and elections, and the participants of
  * groups, from the nodes that the SDK's recipes create. Pure.
  */
-import { groupBy } from '../common/lib/collections/group-by.js';
 import { compareNodesByCreation, type TreeNode } from '../common/model/node.js';
 import { childPath, comparePaths, lastPathSegment, parentPath } from '../common/model/path.js';
 
@@ -32,11 +31,11 @@ export const readText = ({ data }: TreeNode): string => new TextDecoder().decode
 
 /** Returns the entries among ephemeral nodes, sorted by path and then in the order of joining. */
 export function listQueueEntries(ephemeralNodes: readonly TreeNode[]): QueueEntry[] {
-  const childrenByPath = groupBy(ephemeralNodes, ({ path }) => parentPath(path)!);
+  const childrenByPath = Map.groupBy(ephemeralNodes, ({ path }) => parentPath(path)!);
   const entries = [...childrenByPath]
     .sort(([a], [b]) => comparePaths(a, b))
     .flatMap(([path, children]) => {
-      const keysByOwner = groupBy(childrenByPath.get(childPath(path, 'keys')) ?? [], readText);
+      const keysByOwner = Map.groupBy(childrenByPath.get(childPath(path, 'keys')) ?? [], readText);
       return children
         .toSorted(compareNodesByCreation)
         .flatMap((node, position) => toEntry(node, position, keysByOwner) ?? []);

@@ -179,7 +179,6 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     const session = new SharedSession({
       time,
       open: () => this.#openRecipeSession(),
-      onClosed: () => holders.onIdle(),
     });
     const { log, timeoutMs, label } = config;
     const watch: RecipeDeps['watch'] = (path, signal, scope = 'children') =>

@@ -16,17 +16,15 @@ export interface ResetLimit {
 
 /**
  * Raises nghttp2's limit above ours. It also counts a reset that arrives after the response, which
- * causes no work and which Node.js does not report. Node.js 20 ignores these options.
+ * causes no work and which Node.js does not report.
  */
 export const RESET_SESSION_OPTIONS = { streamResetBurst: 20_000, streamResetRate: 10_000 };
 
 /** This is below nghttp2's default of 1,000 and 33, with a margin for unreported resets. */
 export const DEFAULT_RESET_LIMIT: ResetLimit = { burst: 800, perSecond: 25 };
 
-/** A gRPC client may cancel all of its calls at once, where Node.js can allow that. */
-export const GRPC_RESET_LIMIT: ResetLimit = process.version.startsWith('v20.')
-  ? DEFAULT_RESET_LIMIT
-  : { burst: 10_000, perSecond: 2_000 };
+/** A gRPC client may cancel all of its calls at once. */
+export const GRPC_RESET_LIMIT: ResetLimit = { burst: 10_000, perSecond: 2_000 };
 
 export class StreamResetLimiter {
   readonly #session: ServerHttp2Session;

@@ -118,7 +118,7 @@ async function measure(startProxy, setup) {
   const child = startProxy({ ...setup, port });
   await waitUntilServing(child, port);
   const shortSeconds = Math.ceil(seconds / 2);
-  for (let sent = 0; sent < WARM_UP_REQUESTS; )
+  for (let sent = 0; sent < WARM_UP_REQUESTS;)
     sent += (await runWrk(port, CONNECTIONS, 1)).requests;
   const cpuBefore = cpuSeconds(child.pid);
   const { requests } = await runWrk(port, CONNECTIONS, seconds);

@@ -182,7 +182,7 @@ async function measureLookups(durationMs, query = '') {
     if (!(await isComplete(query))) failed++;
     return performance.now() - startMs;
   };
-  for (const endMs = performance.now() + durationMs; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + durationMs; performance.now() < endMs;) {
     lookups.push(timeLookup());
     await sleep(1_000 / LOOKUPS_PER_SECOND);
   }
@@ -198,7 +198,7 @@ async function untilTagged(tag, index) {
 async function measureChanges() {
   const samples = [];
   let { index } = await lookUp();
-  for (const endMs = performance.now() + phaseMs; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + phaseMs; performance.now() < endMs;) {
     const tag = `change-${samples.length}`;
     const query = untilTagged(tag, index);
     // Consul's query must first reach west. The random part avoids a fixed phase with any timer.

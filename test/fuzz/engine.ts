@@ -134,7 +134,7 @@ class Fuzzer {
   async #shrink(input: Uint8Array, error: string): Promise<Finding> {
     let smallest = { input, error };
     for (let step = Math.ceil(input.length / 2); step >= 1; step = step >> 1)
-      for (let offset = 0; offset < smallest.input.length; ) {
+      for (let offset = 0; offset < smallest.input.length;) {
         const parts = [smallest.input.subarray(0, offset), smallest.input.subarray(offset + step)];
         const shorter = Uint8Array.from(Buffer.concat(parts));
         const failure = await runInput(this.#target, shorter);

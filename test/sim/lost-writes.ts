@@ -43,7 +43,7 @@ const hasStopped = ({ failure }: SimMember) => isRollcallError(failure, 'CORRUPT
 async function loseCheckpointedTail(cluster: DamagedCluster): Promise<void> {
   const { intact, damaged, behind } = drawRoles(cluster);
   behind.stop('kill');
-  for (let isTruncated = false; !isTruncated; ) {
+  for (let isTruncated = false; !isTruncated;) {
     damaged.start();
     await commitWrites(cluster, 10);
     const { index } = damaged.member!.checkpointStats;

@@ -96,7 +96,7 @@ export class Writers {
   async #runWriteLoop(prefix) {
     const connections = new Map();
     this.#pools.push(connections);
-    for (let sequence = 0; !this.#isStopped; ) {
+    for (let sequence = 0; !this.#isStopped;) {
       const key = `${prefix}-${sequence}`;
       try {
         await this.#writeTo(this.#pickPrimary(), { key, connections });

@@ -5,7 +5,7 @@
 
 import type { CatalogState, InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
 import type { RegionNames } from '../../common/catalog/region-lookup.js';
-import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { RollcallError } from '../../common/model/errors.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import type { Principal } from '../../protocols/api/member-fanout.js';
@@ -20,7 +20,7 @@ const toNameTable = memoizeWeak((names: ReadonlySet<string>) => new ServiceNameT
 const toIndex = memoizeWeak((table: ServiceNameTable): ServiceIndex => table.filter(() => true));
 
 const groupByNode = memoizeWeak((pool: readonly PoolMember[]) =>
-  groupBy(pool, ({ name }) => toHostKey(name)),
+  Map.groupBy(pool, ({ name }) => toHostKey(name)),
 );
 
 export class AgentDnsBackend implements DnsBackend {

@@ -1,6 +1,6 @@
 /** The parts that the listeners of the agent's local APIs share. */
 import type { IncomingMessage } from 'node:http';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { extractHost, isLoopback } from '../../common/lib/net/address.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';

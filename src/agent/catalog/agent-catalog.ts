@@ -15,7 +15,7 @@ import type {
 import { LagMeter } from '../../common/catalog/lag-meter.js';
 import { toLocalCatalog, toLocalService } from '../../common/catalog/region-lookup.js';
 import { SERVICES_ROOT, servicePath } from '../../common/codec/instance.js';
-import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Cancel } from '../../common/lib/environment.js';
 import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { toHostLabel } from '../../common/lib/net/address.js';
@@ -64,7 +64,9 @@ interface ServiceNames {
   readonly isCurrent: boolean;
 }
 
-const groupByHostLabel = memoizeWeak((names: ReadonlySet<string>) => groupBy(names, toHostLabel));
+const groupByHostLabel = memoizeWeak((names: ReadonlySet<string>) =>
+  Map.groupBy(names, toHostLabel),
+);
 
 export class AgentCatalog implements CatalogReader<Principal> {
   readonly regions: AgentRegions;

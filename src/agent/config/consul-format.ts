@@ -2,7 +2,6 @@
 
 import * as v from 'valibot';
 import { probeTtlMs } from '../../common/health/probe-ttl.js';
-import { groupBy } from '../../common/lib/collections/group-by.js';
 import { invalidArgument } from '../../common/model/errors.js';
 import {
   CHECK_FIELDS,
@@ -102,7 +101,7 @@ export function parseConsulFile(text: string, host: string): ServiceEntry[] {
   const separateChecks = [...file.check, ...file.checks];
   const ids = services.map(({ ID, Name }) => ID || Name);
   const knownIds = new Set(ids);
-  const checksByServiceId = groupBy(separateChecks, ({ ServiceID }) => ServiceID);
+  const checksByServiceId = Map.groupBy(separateChecks, ({ ServiceID }) => ServiceID);
   for (const { CheckID, ServiceID } of separateChecks) {
     if (CheckID === '') throw invalidArgument('a check outside a service needs an id or a name');
     if (ServiceID !== '' && !knownIds.has(ServiceID))

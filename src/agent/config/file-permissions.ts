@@ -25,7 +25,7 @@ export async function findUntrustedWriter(
   const names = resolve(path).split('/');
   let current = '/';
   let stats = await lstat(current);
-  for (let links = 0; names.length > 0; ) {
+  for (let links = 0; names.length > 0;) {
     const next = join(current, names.shift()!);
     const nextStats = await lstat(next);
     // In a sticky directory such as /tmp, others can add files but not replace a subdirectory.

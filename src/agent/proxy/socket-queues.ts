@@ -38,7 +38,7 @@ async function readTable(name: string): Promise<string> {
     const parts = Array.from({ length: PARTS_PER_READ }, (_, i) =>
       buffer.subarray(i * PART_BYTES, (i + 1) * PART_BYTES),
     );
-    for (let text = ''; ; ) {
+    for (let text = ''; ;) {
       const { bytesRead } = await promisify(readv)(fd, parts);
       if (bytesRead === 0) return text;
       text += buffer.toString('latin1', 0, bytesRead);

@@ -210,7 +210,7 @@ export class Sessions {
    * from another session. The time limit does not run while the cluster is unreachable.
    */
   async prune(listRegistrations: () => (Registration | undefined)[]): Promise<void> {
-    for (let waitedMs = 0; waitedMs < PRUNE_WAIT_MS && !this.#isStopped; ) {
+    for (let waitedMs = 0; waitedMs < PRUNE_WAIT_MS && !this.#isStopped;) {
       if (listRegistrations().every((current) => current && !isPending(current))) break;
       if (this.get(undefined).connectionFault !== 'unreachable') waitedMs += PRUNE_POLL_MS;
       await sleep(this.#context.time, PRUNE_POLL_MS);

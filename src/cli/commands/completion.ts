@@ -181,8 +181,7 @@ interface Candidate {
 
 /** The kinds of names that completion looks up in the running cluster. */
 type LiveNameKind =
-  | ('services' | 'instances' | 'ids' | 'sessions' | 'paths' | 'members')
-  | 'revisions';
+  ('services' | 'instances' | 'ids' | 'sessions' | 'paths' | 'members') | 'revisions';
 
 export interface Completion {
   /** The partial word that is being completed. */

@@ -159,7 +159,7 @@ async function waitForCluster(
   { path, flags }: LockRequest,
 ): Promise<void> {
   const waitsIndefinitely = flags.timeout === undefined && flags.nonblock !== true;
-  for (let lastReason = ''; ; ) {
+  for (let lastReason = ''; ;) {
     try {
       await client.ready({ timeoutMs: CONNECT_TIMEOUT_MS });
       return;

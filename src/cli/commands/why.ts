@@ -48,7 +48,6 @@ import {
   describeLocalRouting,
   describeShareDeviation,
 } from '../../common/format/version-policy.js';
-import { groupBy } from '../../common/lib/collections/group-by.js';
 import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { isLoss } from '../../common/model/cluster-events.js';
 import { getHostName } from '../../common/model/hosts.js';
@@ -194,7 +193,7 @@ function describeServiceTraffic(service: string, all: readonly InstanceExplanati
   const excluded = all.filter(({ receivesTraffic }) => !receivesTraffic);
   const toKey = ({ id, explanation, hints }: InstanceExplanation) =>
     explanation + hints.join().replaceAll(`${service}/${toOriginalId(id)}`, '');
-  const groups = [...groupBy(excluded, toKey).values()];
+  const groups = [...Map.groupBy(excluded, toKey).values()];
   const served = all.length - excluded.length;
   const omitted = groups.slice(LISTED_MAX).flatMap((group) => group.map(({ id }) => id));
   return [

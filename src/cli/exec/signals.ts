@@ -10,7 +10,6 @@ import { isatty } from 'node:tty';
 import { createRepeatSignalDetector } from '../../client/lifecycle/signals.js';
 import { getCommandDeps } from '../command-deps.js';
 import { Exit } from '../errors.js';
-import { note } from '../output.js';
 
 type SignalName = NodeJS.Signals;
 
@@ -257,19 +256,14 @@ export function execInitShellIfPid1(): void {
     ...process.env,
     [SAVED_VARIABLES]: JSON.stringify(Object.fromEntries(oddVariables)),
   });
-  note(
-    `rollcall: as PID 1, Node.js ${process.versions.node} does not reap zombie processes: use \`docker run --init\`, or Node.js 22.15 or newer`,
-  );
 }
 
 /**
  * Replaces this process with a shell through execve, keeping the PID, file descriptors and parent.
- * Returns only if this Node.js version lacks execve. `args` become `$1`, `$2`, … of `script`.
+ * Returns only on Windows, which lacks execve. `args` become `$1`, `$2`, … of `script`.
  */
 function execShell(script: string, args: readonly string[], env = process.env): void {
-  // `process.execve` exists since Node.js 22.15.
-  const { execve } = process as { execve?: (file: string, args: string[], env: object) => never };
-  execve?.call(process, '/bin/sh', ['sh', '-c', script, 'rollcall', ...args], env);
+  process.execve?.('/bin/sh', ['sh', '-c', script, 'rollcall', ...args], env);
 }
 
 /**

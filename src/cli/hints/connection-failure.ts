@@ -171,7 +171,7 @@ function sendProbe(address: HostPort, text: string): Promise<Buffer> {
       if (bytes === 0) resolve(NO_RESPONSE);
       settle();
     });
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       chunks.push(chunk);
       bytes += chunk.length;
       if (bytes >= RESPONSE_BYTES_MAX || isHttp2(chunk)) settle();

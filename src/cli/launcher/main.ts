@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /**
  * Entry point of the packaged CLI. It runs the bundled CommonJS chunks in its own directory with a
- * V8 code cache, which Node.js 20 does not offer. The single executable embeds its cache instead.
+ * V8 code cache. Unlike that of Node.js, it includes the functions that a run has compiled. The
+ * single executable embeds its cache instead.
  */
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -64,7 +64,7 @@ export function setHeapGrowth(): void {
   fullCollections.register({}, undefined);
 }
 
-/** The young generation consists of two semi-spaces. V8's limit is up to 64 MiB on Node.js 24. */
+/** The young generation consists of two semi-spaces. V8's limit is up to 64 MiB. */
 export const SEMI_SPACE_BYTES_MAX = 8 * 1024 * 1024;
 /** Time in which a member loads its modules, joins an election and compiles its request paths. */
 const WARM_UP_MS = 5_000;

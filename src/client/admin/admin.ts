@@ -254,7 +254,7 @@ const createQuotaMethods: AdminMethodsFactory<'quotas' | 'setQuota' | 'setStorag
 
 async function* readSessions(rpc: AdminRpc, options: api.CallOptions) {
   const { clusterEpoch } = rpc;
-  for (let pageCursor = 0; ; ) {
+  for (let pageCursor = 0; ;) {
     const request = { ...rpc.readOptions(options), after: pageCursor };
     const page = await rpc.read(services.Sessions.List, request, options);
     rpc.checkEpoch(clusterEpoch);
@@ -266,7 +266,7 @@ async function* readSessions(rpc: AdminRpc, options: api.CallOptions) {
 
 async function* readAudit(rpc: AdminRpc, options: api.AuditOptions) {
   const { clusterEpoch } = rpc;
-  for (let pageCursor = 0; ; ) {
+  for (let pageCursor = 0; ;) {
     const request = { ...rpc.readOptions(options), before: pageCursor, values: options.values };
     const page = await rpc.read(services.Cluster.Audit, request, options);
     rpc.checkEpoch(clusterEpoch);

@@ -57,7 +57,7 @@ async function readHosts(
 ): Promise<Host[]> {
   checkOptions('admin read', options);
   const hosts: Host[] = [];
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const request = { ...filter, after, ...rpc.readOptions(options) };
     const page = await rpc.read(services.Catalog.Hosts, request, options);
     for (const next of page.hosts.map(fromHostMessage)) {

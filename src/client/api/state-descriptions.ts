@@ -107,13 +107,7 @@ export type SessionState = 'CONNECTED' | 'SUSPENDED' | 'LOST' | 'CLOSED';
  * - DEREGISTERED: an operator or another client removed the instance. This is final.
  */
 export type RegistrationState =
-  | 'REGISTERING'
-  | 'REGISTERED'
-  | 'SUSPENDED'
-  | 'REPLACED'
-  | 'DEREGISTERED'
-  | 'FAILED'
-  | 'CLOSED';
+  'REGISTERING' | 'REGISTERED' | 'SUSPENDED' | 'REPLACED' | 'DEREGISTERED' | 'FAILED' | 'CLOSED';
 
 /**
  * Freshness of a client's cached instance list. While STALE, the client keeps its last known list.

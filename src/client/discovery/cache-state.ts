@@ -14,7 +14,7 @@ import type { InstanceChange } from '../../common/catalog/instance-changes.js';
 import { withoutUnconfirmedClaims } from '../../common/catalog/roles.js';
 import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
 import { unreachable } from '../../common/lib/assert.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
 import { hasReason } from '../../common/model/instance-status.js';

@@ -476,7 +476,7 @@ function* decodeBody(cacheKey: CacheKey, body: Buffer): Generator<undefined, Dec
     metadata.service === cacheKey.service && metadata.filter === toFilterKey(cacheKey.filter);
   if (!matchesKey) return { rejectReason: 'the file belongs to a different service or filter' };
   const instances = new Map<string, Instance>();
-  for (let offset = metadataEnd + 1; offset < body.length; ) {
+  for (let offset = metadataEnd + 1; offset < body.length;) {
     const lineEnd = body.indexOf(NEWLINE, offset);
     const instance = decodeLine(cacheKey, body.subarray(offset, Math.max(offset, lineEnd)));
     if (instance === undefined || instances.has(instancePath(instance.service, instance.id))) {

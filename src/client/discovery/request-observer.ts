@@ -6,8 +6,7 @@
  * A queue may run a request in the context of another attempt, or in none. So only the first request of
  * a context is known to be its own. Any other may belong to each attempt at the same server.
  *
- * A program that never calls `run` has no subscription. Async contexts are tracked only while an
- * attempt runs, because that slows down all promises before Node.js 24.
+ * A program that never calls `run` has no subscription.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
@@ -123,7 +122,6 @@ export class RequestObserver {
     this.#onResponse = this.#parent = this.#server = undefined;
     server.withoutRequest.delete(this);
     if (--server.count === 0) attemptsByServer.delete(this.#serverKey);
-    if (attemptsByServer.size === 0) storage.disable();
   }
 
   onSent(target: Target): void {

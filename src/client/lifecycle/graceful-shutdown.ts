@@ -78,9 +78,9 @@ export class GracefulShutdown {
   readonly #drainer: ServerDrainer;
   readonly #time: Time;
   readonly #participants = new Set<ShutdownParticipant>();
-  readonly #stopped = createDeferred();
-  readonly #deregistered = createDeferred();
-  readonly #drained = createDeferred();
+  readonly #stopped = Promise.withResolvers<void>();
+  readonly #deregistered = Promise.withResolvers<void>();
+  readonly #drained = Promise.withResolvers<void>();
   #ended: Promise<void> | undefined;
   #finished: Promise<void> | undefined;
   #completed: Promise<void> | undefined;
@@ -179,14 +179,6 @@ export class GracefulShutdown {
     this.#finished ??= this.#drainer.finish(DRAIN_WAIT_MS_MIN, resolve).finally(resolve);
     return this.#finished;
   }
-}
-
-function createDeferred() {
-  let resolve = (): void => undefined;
-  const deferredPromise = new Promise<void>((done) => {
-    resolve = done;
-  });
-  return { promise: deferredPromise, resolve };
 }
 
 const LISTEN_CHANNEL = 'tracing:net.server.listen:asyncStart';

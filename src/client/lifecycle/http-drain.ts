@@ -99,7 +99,7 @@ export class HttpDrain {
     // The current iteration may have polled already.
     await new Promise((resolve) => setImmediate(resolve));
     const deadlineMs = this.#nowMs() + timeoutMs;
-    for (let count = -1; count < this.#acceptedCount && this.#nowMs() < deadlineMs; ) {
+    for (let count = -1; count < this.#acceptedCount && this.#nowMs() < deadlineMs;) {
       count = this.#acceptedCount;
       await new Promise((resolve) => setImmediate(resolve));
     }

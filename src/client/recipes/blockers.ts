@@ -175,7 +175,7 @@ export class Blockers implements Disposable {
   async #findNearest(floor: number, to: number, count: number, firstStep: number) {
     const nodes: ObservedNode[] = [];
     let from = to;
-    for (let step = firstStep; nodes.length < count && from > floor; ) {
+    for (let step = firstStep; nodes.length < count && from > floor;) {
       const missing = count - nodes.length;
       const width = Math.min(step, from - floor);
       const found = await this.#readRange(from - width, from, missing + 1);

@@ -79,11 +79,6 @@ export class Holders {
     return this.#add(this.#handles, holder);
   }
 
-  /** Stops tracking async contexts until the next `run`, because that slows down all promises. */
-  onIdle(): void {
-    if (!this.hasFunctions) this.#callers.disable();
-  }
-
   /**
    * Aborts the signals of all functions, and waits for them to return. After a process signal, it
    * does the same for handles, because the application has not chosen the moment.
@@ -108,7 +103,6 @@ export class Holders {
 
   markClosed(): void {
     this.#isClosed.close(true);
-    this.onIdle();
   }
 
   /**

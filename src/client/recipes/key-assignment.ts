@@ -45,7 +45,7 @@ export class KeyAssigner {
     });
     for (const { assigned, free } of classes)
       for (const key of free) give(assigned, loads, findLeastLoaded(assigned, loads), key);
-    for (let hasMoved = true; hasMoved; ) {
+    for (let hasMoved = true; hasMoved;) {
       hasMoved = false;
       for (const { assigned } of classes) while (moveOne(assigned, loads)) hasMoved = true;
     }

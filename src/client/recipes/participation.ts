@@ -107,7 +107,7 @@ export class GroupParticipation implements api.Participation {
     const { time, log } = this.#deps;
     const { signal } = this.#leaveController;
     let released: Promise<unknown> = Promise.resolve();
-    for (let place: AcquiredLock | undefined = first; place !== undefined; ) {
+    for (let place: AcquiredLock | undefined = first; place !== undefined;) {
       const { queueNode } = place;
       this.#node.set(queueNode);
       await waitForAbort(queueNode.signal, signal);

@@ -20,8 +20,6 @@ export interface SharedSessionDeps {
   readonly time: Time;
   /** Opens a session that has no disconnect grace period and is closed with the client. */
   readonly open: () => Promise<Session>;
-  /** Called when a session was closed for lack of users. */
-  readonly onClosed?: () => void;
 }
 
 /**
@@ -63,7 +61,6 @@ export class SharedSession {
       sessionRef.cancelClose = this.#deps.time.after(SESSION_LINGER_MS, () => {
         this.#clearIfCurrent(sessionRef);
         void session?.close();
-        this.#deps.onClosed?.();
       });
     };
     try {

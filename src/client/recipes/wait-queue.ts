@@ -87,7 +87,7 @@ export async function listAllChildren(
 ): Promise<Pick<api.Listing, 'nodes' | 'revision'>> {
   const firstPage = await tree.list(path, options);
   const nodes = [...firstPage.nodes];
-  for (let { next: after } = firstPage; after !== undefined; ) {
+  for (let { next: after } = firstPage; after !== undefined;) {
     const page = await tree.list(path, { ...options, after });
     nodes.push(...page.nodes);
     after = page.next;
@@ -108,7 +108,7 @@ export async function* scanQueue(
   { getCallOptions, canSkip }: ScanOptions,
 ): AsyncGenerator<{ readonly node: TreeNode; readonly revision: api.RevisionNumber }> {
   let limit = FIRST_PAGE_NODES;
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page: api.Listing | undefined = await tree
       .list(path, { ...getCallOptions(), after, limit })
       .catch(ignoreErrorCodes('NO_NODE'));

@@ -44,7 +44,7 @@ export class HostAnnouncer {
     const { time, random, log } = this.#deps;
     const { host, signal, onAttempt } = this.#options;
     let lastRejection = '';
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       try {
         await this.#waitForChange(await this.#announce().finally(onAttempt));
         [failures, lastRejection] = [0, ''];

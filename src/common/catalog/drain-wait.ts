@@ -4,7 +4,6 @@
  * from elsewhere arrive through `merge`, and everything else only calls `get`.
  */
 import { getMinDrainWaitMs, MIN_DRAIN_WAIT_FIELD } from '../codec/balancing-fields.js';
-import { groupBy } from '../lib/collections/group-by.js';
 import type { Clock } from '../lib/environment.js';
 import { DRAIN_WAIT_MS_MAX, DRAIN_WAIT_MS_MIN, POLLER_IDLE_TIMEOUT_MS } from '../model/limits.js';
 import { LAG_SCOPES, type Lag, type LagScope } from '../model/reader-lag.js';
@@ -73,7 +72,10 @@ export class DrainWaits {
       .sweep()
       .flatMap((group) => group.find(({ ttlMs }) => ttlMs > 2 * HOP_MS) ?? [])
       .sort((a, b) => b.lagMs - a.lagMs);
-    const omitted = groupBy(lags.splice(SHARED_LAGS_MAX), ({ root, scope }) => `${scope}/${root}`);
+    const omitted = Map.groupBy(
+      lags.splice(SHARED_LAGS_MAX),
+      ({ root, scope }) => `${scope}/${root}`,
+    );
     for (const [longest] of omitted.values()) lags.push({ ...longest!, service: undefined });
     return lags.map((lag) => ({ ...lag, ttlMs: lag.ttlMs - HOP_MS }));
   }

@@ -9,7 +9,7 @@
  * group's traffic share is within SHARE_TOLERANCE of the exact share.
  */
 
-import { memoizeWeak } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/memoize.js';
 import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
 import { compareByCreation } from '../model/node.js';
 import type { Split } from '../model/split.js';

@@ -8,7 +8,7 @@
  */
 
 import { getLatestRevision } from '../codec/service-node.js';
-import { groupBy, memoizeWeak } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/memoize.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
 import type { ServiceState } from './catalog-reader.js';
 import {
@@ -212,7 +212,7 @@ function filterChange(
 const updatesByFirstChange = new WeakMap<InstanceChange, ChangesUpdate>();
 
 const splitByRevision = memoizeWeak((missed: readonly InstanceChange[]) =>
-  [...groupBy(missed, ({ revision }) => revision)].map(([revision, changes]) => {
+  [...Map.groupBy(missed, ({ revision }) => revision)].map(([revision, changes]) => {
     const update =
       updatesByFirstChange.get(changes[0]!) ??
       ({ type: 'changes', revision, changes, isCoalesced: false } as const);

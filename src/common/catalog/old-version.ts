@@ -1,6 +1,5 @@
 /** Determines the old version of a traffic split, for the CLI and the web UI alike. Pure. */
 
-import { groupBy } from '../lib/collections/group-by.js';
 import type { Instance, RememberedSuspect } from '../model/instance.js';
 import type { SettingsWithRelease } from '../model/release.js';
 import type { Split, Version } from '../model/split.js';
@@ -25,7 +24,7 @@ export function listOtherValuesInUse(
   const inUse = [...instances, ...suspects.map(({ instance }) => instance)].filter(
     (it) => hasActiveVersion(it, policy) || routed.has(it),
   );
-  const groups = [...groupBy(inUse, (instance) => getTagValue(instance, tag))];
+  const groups = [...Map.groupBy(inUse, (instance) => getTagValue(instance, tag))];
   return groups
     .sort(([, a], [, b]) => b.length - a.length)
     .flatMap(([other]) => (other === value ? [] : other));

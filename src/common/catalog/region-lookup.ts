@@ -1,5 +1,5 @@
 /** The rules for lookups that name a region, which members and agents share. Pure. */
-import { memoizeWeak } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/memoize.js';
 import { invalidArgument, RollcallError } from '../model/errors.js';
 import { ALL_REGIONS, type ImportStatus, LOCAL_REGION } from '../model/regions.js';
 import type { CatalogState, ServiceState } from './catalog-reader.js';

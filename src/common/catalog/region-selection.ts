@@ -3,7 +3,6 @@
  * instances with the result, so every caller follows it whatever its filter. Pure.
  */
 import type { FailoverPolicy } from '../codec/balancing-fields.js';
-import { groupBy } from '../lib/collections/group-by.js';
 import { getCondition } from '../model/instance-status.js';
 import type { VersionPolicy } from '../model/split.js';
 import { countInstances, type Routable, route } from './routing.js';
@@ -39,7 +38,7 @@ export function selectRegion(
   policy: RegionPolicy,
 ): RegionSelection {
   const { regions, local, minimum, versions } = policy;
-  const byRegion = groupBy(instances, ({ region }) => region ?? local);
+  const byRegion = Map.groupBy(instances, ({ region }) => region ?? local);
   // Otherwise a restore would fail every service over until its servers have registered again.
   const counts = (instance: Routable) =>
     getCondition(instance) === 'healthy' || instance.reasons?.[0] === 'restored';

@@ -2,10 +2,9 @@
  * Decides which instances a lookup lists, from the region that it names and the annotation
  * `failover`. It runs before the caller's other filters. Pure.
  */
-import { memoizeWeak } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/memoize.js';
 import { withAnnotation } from '../model/annotations.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
-import { extendInstance } from '../model/instance.js';
 import { ALL_REGIONS, LOCAL_REGION } from '../model/regions.js';
 
 type RegionFields = Pick<Instance, 'region' | 'annotations'>;
@@ -46,7 +45,7 @@ export function withFailover(instance: Instance, region: string | undefined): In
   if (instance.annotations?.failover === region) return instance;
   const { annotations: previous, ...fields } = instance;
   const annotations = withAnnotation(previous, 'failover', region);
-  return extendInstance(fields, annotations ? { annotations } : {});
+  return annotations ? { ...fields, annotations } : fields;
 }
 
 /**

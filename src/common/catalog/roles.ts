@@ -2,7 +2,7 @@
  * Decides which instances have a role, for the SDK, DNS and the agent. The `role` tag decides every
  * role but `primary`, for which the cluster's annotation must agree. Pure.
  */
-import { memoizeWeak } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/memoize.js';
 import { withAnnotation } from '../model/annotations.js';
 import type { Instance } from '../model/instance.js';
 import { hasPrimaryTag, PRIMARY_ROLE } from '../model/primary.js';

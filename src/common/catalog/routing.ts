@@ -7,7 +7,7 @@
  * timed-out instance only while the leader has decided to keep serving it (`fallback.ts`).
  */
 
-import { groupBy, memoizeWeak } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/memoize.js';
 import { hasPort, type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
 import type { InstanceStatus, StatusReason } from '../model/instance-status.js';
 import type { Split, VersionPolicy } from '../model/split.js';
@@ -83,7 +83,7 @@ export function route<T extends Routable>(
   // A third version shares the users of the old one, but does not inherit them.
   const isOld = (instance: T) => getNamedSide(instance, versions.split!) === 'old';
   if (!isShared(versions.split) || !usableInstances.some(isOld)) return selection;
-  const sides = groupBy(endpoints, (instance) => getSide(instance, versions.split!));
+  const sides = Map.groupBy(endpoints, (instance) => getSide(instance, versions.split!));
   if (sides.size < 2) return selection;
   return { ...selection, sides: { old: sides.get('old')!, new: sides.get('new')! } };
 }

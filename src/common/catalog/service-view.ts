@@ -8,7 +8,6 @@ import { decodeInstance, servicePath } from '../codec/instance.js';
 import { readServiceNode } from '../codec/service-node.js';
 import type { Cause, EventType } from '../model/event.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
-import { extendInstance } from '../model/instance.js';
 import { compareByCreation, type TreeNode } from '../model/node.js';
 import { lastPathSegment, parentPath } from '../model/path.js';
 import { EMPTY_SERVICE_NODE, type ReleaseView } from '../model/release.js';
@@ -94,7 +93,7 @@ export class ServiceView {
     this.#clusterTag = tag;
     const matchingInstances = applyFilter(instances, this.#filter);
     this.#list = new InstanceList(
-      tag ? matchingInstances.map((instance) => extendInstance(instance, tag)) : matchingInstances,
+      tag ? matchingInstances.map((instance) => ({ ...instance, ...tag })) : matchingInstances,
     );
     this.#revision = revision;
     return diffInstanceLists(previousList, this.#list, revision);

@@ -4,7 +4,7 @@
  * available now, and it includes at least one of them. Pure.
  */
 
-import { memoizeWeak } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/memoize.js';
 import type { Instance } from '../model/instance.js';
 import { getCopyRegion } from '../model/regions.js';
 import type { Release, ReleaseStatus } from '../model/release.js';

@@ -1,6 +1,5 @@
 /** Formats region links and failovers, for the CLI and the web UI alike. */
 import type { RegionSelection } from '../catalog/region-selection.js';
-import { groupBy } from '../lib/collections/group-by.js';
 import type { RegionChangeEvent } from '../model/cluster-events.js';
 import {
   getLinkState,
@@ -53,14 +52,16 @@ function getImportHint({ region, endpoints }: RegionLink, group: readonly Servic
 /** Lists what is wrong with a link. Services that have the same error share an issue. */
 export function findLinkIssues(link: RegionLink, now: number): LinkIssue[] {
   const failing = link.imports.filter(({ state, error }) => state !== 'current' || error !== '');
-  return [...groupBy(failing, ({ state, error }) => `${state} ${error}`).values()].map((group) => {
-    const { error, unconfirmedSince: since } = group[0]!;
-    return {
-      message: `the import of ${describeServiceNames(group)} is ${describeLinkState({ imports: group }, now)}${error && `: ${error}`}`,
-      hint: getImportHint(link, group),
-      since,
-    };
-  });
+  return [...Map.groupBy(failing, ({ state, error }) => `${state} ${error}`).values()].map(
+    (group) => {
+      const { error, unconfirmedSince: since } = group[0]!;
+      return {
+        message: `the import of ${describeServiceNames(group)} is ${describeLinkState({ imports: group }, now)}${error && `: ${error}`}`,
+        hint: getImportHint(link, group),
+        since,
+      };
+    },
+  );
 }
 
 /** Says by which rule a region was selected, and gives the counts that the rule compared. */

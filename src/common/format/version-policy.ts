@@ -8,7 +8,6 @@ import {
 } from '../catalog/traffic-split.js';
 import { hasActiveVersion } from '../catalog/version-policy.js';
 import { getNewVersionShare } from '../catalog/version-summary.js';
-import { groupBy } from '../lib/collections/group-by.js';
 import { inlineCommand, shellCommand } from '../lib/shell-quote.js';
 import type { Instance } from '../model/instance.js';
 import {
@@ -140,7 +139,7 @@ export function getPoolShares(all: readonly Instance[], policy: VersionPolicy): 
     if (result.isIdle(instance)) return 'idle';
     return split && isNewVersion(instance, split) ? 'new' : 'regular';
   };
-  const [registered, routed] = [groupBy(all, toPool), groupBy(result.endpoints, toPool)];
+  const [registered, routed] = [Map.groupBy(all, toPool), Map.groupBy(result.endpoints, toPool)];
   const newShare = split ? getNewVersionShare(result, split) : 0;
   return (['new', 'regular', 'idle'] as const).flatMap((pool) => {
     const instances = registered.get(pool);

@@ -2,7 +2,6 @@
  * Call statistics: the reports that callers send about their calls, and the aggregated results that
  * a member returns to queries.
  */
-import { groupBy } from '../lib/collections/group-by.js';
 import { CallTimes, type CallTimesRow } from '../lib/latency-histogram.js';
 import { CALL_REPORT_MS, CALLS_ROWS_MAX } from './limits.js';
 
@@ -75,11 +74,13 @@ export interface SplitReport extends VersionCallResults {
 
 /** Sums the reports of each identity, whose connections may report to several members. */
 export function mergeSplitReports(reports: readonly SplitReport[]): SplitReport[] {
-  return [...groupBy(reports, ({ identityHash }) => identityHash)].map(([identityHash, parts]) => ({
-    identityHash,
-    old: sumCallResults(...parts.map((part) => part.old.times)),
-    new: sumCallResults(...parts.map((part) => part.new.times)),
-  }));
+  return [...Map.groupBy(reports, ({ identityHash }) => identityHash)].map(
+    ([identityHash, parts]) => ({
+      identityHash,
+      old: sumCallResults(...parts.map((part) => part.old.times)),
+      new: sumCallResults(...parts.map((part) => part.new.times)),
+    }),
+  );
 }
 
 export interface CallStatsQuery {

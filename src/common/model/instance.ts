@@ -157,43 +157,6 @@ export interface Instance extends InstanceSpec, InstanceStatus {
   readonly nodeRevision?: Revision;
 }
 
-/**
- * Returns a copy with further fields. On Node.js 20, `{ ...instance, field }` gives each copy its own
- * hidden class, which makes every pass over a list of them about ten times slower.
- */
-export function extendInstance<const Fields>(
-  instance: Instance,
-  fields: Fields,
-): Instance & Fields {
-  const { service, id, address, port, ports, protocol, basePath, weight, zone, host } = instance;
-  const { tags, registeredAt, state, sequence, revision, createRevision, ordinal } = instance;
-  const { incarnation, url, overridden } = instance;
-  // The fields are in the order of `buildInstance`, so that both produce the same hidden class.
-  const copy = {
-    service,
-    id,
-    address,
-    port,
-    ports,
-    protocol,
-    basePath,
-    weight,
-    zone,
-    host,
-    tags,
-    registeredAt,
-    state,
-    sequence,
-    revision,
-    createRevision,
-    ordinal,
-    incarnation,
-    url,
-    overridden,
-  };
-  return Object.assign(copy, instance, fields);
-}
-
 /** Returns the instance without its extension, which is not part of any response. */
 export function toPublicInstance(instance: Instance): Instance {
   if (instance.extension === undefined) return instance;
@@ -232,12 +195,7 @@ export interface RememberedSuspect {
 
 /** Why an instance was removed from the catalog. */
 export type LeaveReason =
-  | 'closed'
-  | 'disconnected'
-  | 'expired'
-  | 'deregistered'
-  | 'revoked'
-  | 'restored';
+  'closed' | 'disconnected' | 'expired' | 'deregistered' | 'revoked' | 'restored';
 
 /**
  * Why an instance disappeared from a subscriber's instance list. `filtered`: it no longer matches

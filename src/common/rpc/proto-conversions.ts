@@ -260,8 +260,7 @@ export function fromInstanceMessage(message: wire.Instance): Instance {
     service: message.service,
     id: message.id,
     // Copy the fields by name instead of spreading the message, because the defaults of omitted
-    // fields exist only on its prototype. The spread must not come first: Node.js 20 would then give
-    // every instance its own hidden class.
+    // fields exist only on its prototype.
     ...pickRegistrationFields(message),
     port: message.port,
     registeredAt: message.registeredAt,

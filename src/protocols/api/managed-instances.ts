@@ -196,7 +196,7 @@ export class ManagedInstances {
 
 async function findInstances(client: LocalClient, filter: ManagedFilter): Promise<Instance[]> {
   const instances: Instance[] = [];
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const response = await client.read({ type: 'managed', filter, after });
     const { nodes = [], more } = expectQueryResult(response, 'nodes');
     instances.push(...nodes.flatMap((node) => decodeInstance(node) ?? []));

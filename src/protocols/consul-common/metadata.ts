@@ -4,7 +4,7 @@
  * such data too, so it is validated when read, and it says nothing about who owns an instance.
  */
 import * as v from 'valibot';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { PORT_MAX } from '../../common/lib/net/address.js';
 import { FIELD_DEFAULTS, type Instance } from '../../common/model/instance.js';
 import type { ProtocolData } from '../../common/model/instance-extension.js';

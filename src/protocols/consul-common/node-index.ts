@@ -6,12 +6,11 @@ import {
   route,
   type WeightFormat,
 } from '../../common/catalog/routing.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Steps } from '../../common/lib/time/time-slicing.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { toHostKey } from '../../common/model/hosts.js';
 import type { Instance } from '../../common/model/instance.js';
-import { extendInstance } from '../../common/model/instance.js';
 import { compareByCreation } from '../../common/model/node.js';
 import {
   type Catalog,
@@ -33,7 +32,7 @@ export type NodeIndex = ReadonlyMap<string, InstanceList>;
 const WEIGHTS = { maxWeight: 256, listsWorkers: true };
 
 const withEffectiveWeight = memoizeWeak(
-  (instance: Instance): ListedInstance => extendInstance(instance, { showsEffectiveWeight: true }),
+  (instance: Instance): ListedInstance => ({ ...instance, showsEffectiveWeight: true }),
 );
 
 const isFromConsul = (instance: Instance) => getConsulServiceData(instance) !== undefined;
@@ -66,9 +65,7 @@ const routeWithIdle = memoizeByService((instances, versions): InstanceList => {
   const routed = routeInstances(instances, versions);
   if (routed.length === instances.length) return routed;
   const byId = new Map(routed.map((instance) => [instance.id, instance]));
-  return instances.map(
-    (instance) => byId.get(instance.id) ?? extendInstance(instance, { isIdle: true }),
-  );
+  return instances.map((instance) => byId.get(instance.id) ?? { ...instance, isIdle: true });
 });
 
 function listService({ services, versionPolicies }: Catalog, name: string): InstanceList {

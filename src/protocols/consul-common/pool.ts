@@ -5,14 +5,13 @@
 import type { CatalogState } from '../../common/catalog/catalog-reader.js';
 import { applySpecDefaults } from '../../common/catalog/registration-spec.js';
 import { buildInstance } from '../../common/codec/instance.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
 import { LruCache } from '../../common/lib/collections/lru-cache.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { extractHost, formatHostPort, parseHostPort } from '../../common/lib/net/address.js';
 import { EMPTY_EXTENSION } from '../../common/model/extension-changes.js';
 import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
 import type { Host } from '../../common/model/hosts.js';
 import { asRevision } from '../../common/model/id-types.js';
-import { extendInstance } from '../../common/model/instance.js';
 import type { MemberStatus } from '../../common/model/peer-messages.js';
 import { CONSUL_CACHED_POOLS_MAX } from './limits.js';
 import { encodeConsulServiceData, SERVER_PORT, SERVER_SERVICE } from './metadata.js';
@@ -78,9 +77,7 @@ export function toPoolInstance({
   const [service, port] = isServer ? [SERVER_SERVICE, SERVER_PORT] : [HOSTS_SERVICE, 0];
   const state = isReachable ? 'UP' : 'DOWN';
   const spec = applySpecDefaults({ service, id: name, host: name, address, port, state });
-  return extendInstance(buildInstance(spec, { stat: STAT, extension: EXTENSION }), {
-    isPoolMember: true,
-  });
+  return { ...buildInstance(spec, { stat: STAT, extension: EXTENSION }), isPoolMember: true };
 }
 
 /** Response bodies are cached by the identity of the map, so equal pools must share one. */

@@ -105,7 +105,7 @@ async function readService(
       const dueMs = time.nowMs() + wait.waitMs;
       let intervalMs: number = NAME_RECHECK_MS.initial;
       // The first call does not wait, so that a service without instances is found at once.
-      for (let waitMs = 0; ; ) {
+      for (let waitMs = 0; ;) {
         const state = await catalogCache.waitForChange(name, principal, {
           ...wait,
           waitMs,

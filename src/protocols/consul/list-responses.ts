@@ -7,7 +7,7 @@
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import { receivesTraffic } from '../../common/catalog/routing.js';
 import { getVersionPolicy } from '../../common/catalog/version-policy.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { SliceTime } from '../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE, isHostEntry } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';

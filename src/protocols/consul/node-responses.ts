@@ -1,7 +1,7 @@
 /** Builds the response bodies that list nodes, their services and their checks. */
 
 import { receivesTraffic } from '../../common/catalog/routing.js';
-import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { SliceTime } from '../../common/lib/time/time-slicing.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { toHostKey } from '../../common/model/hosts.js';
@@ -66,7 +66,7 @@ function* serializeNodes(
   serializeNode: (node: InstanceList) => string | Iterable<Piece>,
   { key: partKey, cache }: PartKey,
 ) {
-  const poolByNode = groupBy(pool, ({ name }) => toHostKey(name));
+  const poolByNode = Map.groupBy(pool, ({ name }) => toHostKey(name));
   const keys = [...index.keys()].concat([...poolByNode.keys()].filter((key) => !index.has(key)));
   const nodes: InstanceList[] = [];
   for (const key of keys.sort()) {
@@ -153,7 +153,7 @@ export async function checksBody(
   }
   function* serialize() {
     const selected = query.node === undefined ? undefined : yield* selectOnNode(index, pool, query);
-    const byNode = selected ? groupBy(selected, toNodeKey) : index;
+    const byNode = selected ? Map.groupBy(selected, toNodeKey) : index;
     const narrow = (list: InstanceList) =>
       hasMaintenance(list)
         ? list.map((it) => narrowMaintenance(it, byNode.get(toNodeKey(it))!))

@@ -3,7 +3,7 @@
 import type { CatalogState, InRegion, ServiceState } from '../../common/catalog/catalog-reader.js';
 import { listRegionNames, type RegionNames } from '../../common/catalog/region-lookup.js';
 import { servicePath } from '../../common/codec/instance.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { extractHost } from '../../common/lib/net/address.js';
 import { RollcallError } from '../../common/model/errors.js';
 import { toHostKey } from '../../common/model/hosts.js';

@@ -69,7 +69,7 @@ function parseSrvName(name: string, index: ServiceIndex): ParsedName | undefined
 
 /** Parses TAG.SERVICE. Both parts may contain dots, so the longest existing service name wins. */
 function parseTaggedName(name: string, index: ServiceIndex): ParsedName | undefined {
-  for (let serviceNameStart = 0; ; ) {
+  for (let serviceNameStart = 0; ;) {
     const service = index.find(name.slice(serviceNameStart));
     if (service !== undefined)
       return {

@@ -1,5 +1,4 @@
 /** Lookup tables from DNS names, which ignore case, to a fixed set of service names. */
-import { groupBy } from '../../common/lib/collections/group-by.js';
 import { toHostLabel } from '../../common/lib/net/address.js';
 import type { ServiceIndex } from './name-parser.js';
 
@@ -9,7 +8,7 @@ export class ServiceNameTable {
   readonly #bySuffix = new Map<string, string[]>();
 
   constructor(names: Iterable<string>) {
-    this.#services = groupBy(names, toHostLabel);
+    this.#services = Map.groupBy(names, toHostLabel);
     for (const [key, spellings] of this.#services)
       for (let dot = key.indexOf('.'); dot >= 0; dot = key.indexOf('.', dot + 1)) {
         const suffix = key.slice(dot + 1);

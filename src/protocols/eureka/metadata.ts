@@ -4,7 +4,7 @@
  * validated when read.
  */
 import * as v from 'valibot';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { PORT_MAX } from '../../common/lib/net/address.js';
 import type { ProtocolData } from '../../common/model/instance-extension.js';
 

@@ -9,7 +9,7 @@ import type { CatalogState } from '../../common/catalog/catalog-reader.js';
 import { estimateInstanceBytes } from '../../common/catalog/instance-size.js';
 import { diffLists, isEqualInstance } from '../../common/catalog/list-diff.js';
 import { instancePath, servicePath } from '../../common/codec/instance.js';
-import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
 import { runInSlices, type Steps } from '../../common/lib/time/time-slicing.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
@@ -183,7 +183,7 @@ class RecentChanges {
 }
 
 function groupByService(changes: ReadonlyMap<string, Change>) {
-  return groupBy(
+  return Map.groupBy(
     [...changes.values()].map(({ instance }) => instance),
     ({ service }) => service,
   );

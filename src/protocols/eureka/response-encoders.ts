@@ -9,7 +9,7 @@ import type { CatalogState, ServiceState } from '../../common/catalog/catalog-re
 import { diffLists } from '../../common/catalog/list-diff.js';
 import { effectiveInstances, memoizeByService } from '../../common/catalog/routing.js';
 import { getVersionPolicy } from '../../common/catalog/version-policy.js';
-import { groupBy, memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Time } from '../../common/lib/environment.js';
 import type { Steps } from '../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE } from '../../common/model/host-checks.js';
@@ -266,7 +266,7 @@ function addCounts(counts: StatusCounts, instances: readonly Instance[], sign: 1
 
 /** Clients use upper-case names, so services that differ only in case are one application. */
 function groupByApplication(names: Iterable<string>) {
-  return groupBy(names, (name) => name.toUpperCase());
+  return Map.groupBy(names, (name) => name.toUpperCase());
 }
 
 function* updateSummary(summary: Summary, { before, after, names }: CatalogChange): Steps<Summary> {
@@ -381,8 +381,8 @@ function serializeApplication(
 function instanceJson(info: EurekaInstanceInfo): string {
   const { fields, overriddenStatus, ports, dataCenter, leaseInfo, metadata } = info;
   const { port, securePort } = ports;
-  // Spreading the fields would create a hidden class for each instance on Node.js 20.
-  const rest = JSON.stringify({
+  return JSON.stringify({
+    ...fields,
     overriddenStatus,
     port: { $: port.number, '@enabled': `${port.isEnabled}` },
     securePort: { $: securePort.number, '@enabled': `${securePort.isEnabled}` },
@@ -394,7 +394,6 @@ function instanceJson(info: EurekaInstanceInfo): string {
     leaseInfo,
     metadata,
   });
-  return `${JSON.stringify(fields).slice(0, -1)},${rest.slice(1)}`;
 }
 
 function instanceXml(info: EurekaInstanceInfo): string {

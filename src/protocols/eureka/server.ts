@@ -3,7 +3,7 @@
  * without changes.
  */
 
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { runInSlices } from '../../common/lib/time/time-slicing.js';
 import { type ErrorCode, isRollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';

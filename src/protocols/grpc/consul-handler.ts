@@ -1,7 +1,7 @@
 /** The ForwardConsul RPC. It may be a blocking query, so a shutdown ends it as it ends a stream. */
 
 import type { ForwardConsulRequest, ForwardConsulResponse } from '../../common/gen/agent.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
 import { resolveNamespaceRoot, toNamespaceName } from '../../common/model/namespace.js';
 import { internalServices } from '../../common/rpc/service-definitions.js';

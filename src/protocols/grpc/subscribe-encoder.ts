@@ -13,7 +13,7 @@ import type {
 } from '../../common/catalog/instance-cursor.js';
 import * as wire from '../../common/gen/index.js';
 import * as tags from '../../common/gen/tags.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Instance } from '../../common/model/instance.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import { toInstanceMessage } from '../../common/rpc/proto-conversions.js';

@@ -5,7 +5,7 @@
 
 import type { SharedFilter } from '../../common/catalog/shared-watch-filter.js';
 import type * as wire from '../../common/gen/index.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { RollcallError } from '../../common/model/errors.js';
 import type { EventBatch } from '../../common/model/event.js';
 import { estimateExtensionBytes } from '../../common/model/instance-extension.js';

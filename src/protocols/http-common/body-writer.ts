@@ -56,7 +56,7 @@ async function writeBatches(
 function* splitBatches(chunks: readonly Chunk[], getBatchBytes: () => number) {
   let [batch, bytes, batchBytes] = [[] as Chunk[], 0, getBatchBytes()];
   for (const chunk of chunks)
-    for (let start = 0; start < chunk.length; ) {
+    for (let start = 0; start < chunk.length;) {
       const end = start + batchBytes - bytes;
       const isWhole = !Buffer.isBuffer(chunk) || (start === 0 && end >= chunk.length);
       const part = isWhole ? chunk : chunk.subarray(start, end);

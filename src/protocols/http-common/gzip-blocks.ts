@@ -4,7 +4,7 @@
  */
 
 import { constants, crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Steps } from '../../common/lib/time/time-slicing.js';
 import { copyUnpooled } from '../api/cache/response-cache.js';
 

@@ -2,7 +2,7 @@
  * Content-defined chunking of long lists, as in rsync's and restic's deduplication. A block keeps its
  * identity while its items do, so a change of one item leaves the cached parts of all others valid.
  */
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Instance } from '../../common/model/instance.js';
 
 /** A list up to this length is one block. It is also the mean distance between boundaries. */

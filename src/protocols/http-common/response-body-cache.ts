@@ -4,7 +4,7 @@
  * that object. Concurrent requests share one encoding (single flight), which ends when all have left.
  */
 import { crc32 } from 'node:zlib';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { BUFFER_OVERHEAD_BYTES, responseCache } from '../api/cache/response-cache.js';
 import { HTTP_SMALL_RESPONSE_BYTES_MAX } from './limits.js';

@@ -4,7 +4,7 @@
  * client that requested it first.
  */
 import type { SharedBudget } from '../../common/admission/fair-share.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Time } from '../../common/lib/environment.js';
 import { overloadedError, RollcallError } from '../../common/model/errors.js';
 import {
@@ -80,7 +80,7 @@ export class ResponseLease {
   async retryWhileFull<Result>(attempt: () => Result | Promise<Result>): Promise<Result> {
     const dueMs = this.#clock.nowMs() + HTTP_STALL_TIMEOUT_MS;
     const isOver = () => this.isAbandoned || this.#clock.nowMs() >= dueMs;
-    for (let run = attempt; ; ) {
+    for (let run = attempt; ;) {
       try {
         return await run();
       } catch (error) {

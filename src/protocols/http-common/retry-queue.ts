@@ -31,7 +31,7 @@ export class RetryQueue {
 
   async #runAll(time: Pick<Time, 'after'>): Promise<void> {
     this.#isActive = true;
-    for (let delayMs = 0; this.#entries.size > 0; ) {
+    for (let delayMs = 0; this.#entries.size > 0;) {
       await new Promise<void>((resolve) => time.after(delayMs, resolve));
       const entry = [...this.#entries].find(({ isReady }) => isReady());
       delayMs = entry === undefined ? POLL_MS : 0;

@@ -5,7 +5,7 @@
 
 import { createHash } from 'node:crypto';
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { BUFFER_OVERHEAD_BYTES, copyUnpooled, responseCache } from '../api/cache/response-cache.js';
 import type { ResourceType, XdsNode } from './backend.js';
 import { encodeAssignment, encodeCluster, encodeListener, parseResourceName } from './resources.js';

@@ -64,7 +64,7 @@ function attachSocket(
   socket.on('end', () => {
     if (!connection.hasPendingFourLetterResponse) writer.end();
   });
-  socket.on('data', (chunk) => connection.receive(chunk));
+  socket.on('data', (chunk: Buffer) => connection.receive(chunk));
   // Ignore socket errors, because the 'close' event that follows cleans up the connection.
   socket.on('error', () => {});
   socket.once('close', () => connection.closed());

@@ -217,7 +217,7 @@ async function* decodeBackupFile(
 ): AsyncGenerator<Uint8Array> {
   const source = new ChunkReader(bytes, name);
   await readFileMagic(source, name);
-  for (let chainedCrc = 0; ; ) {
+  for (let chainedCrc = 0; ;) {
     const blockOffset = source.offset;
     const prefix = await source.take(BLOCK_HEADER_BYTES);
     const nextCrc = crc32(prefix.subarray(0, 8), chainedCrc);
@@ -282,7 +282,7 @@ class ChunkReader {
   async peek(length: number): Promise<Buffer> {
     if (this.#buffer.length < length) {
       const parts = [this.#buffer];
-      for (let missingBytes = length - this.#buffer.length; missingBytes > 0; ) {
+      for (let missingBytes = length - this.#buffer.length; missingBytes > 0;) {
         const { done, value } = await this.#chunks.next();
         if (done === true) break;
         parts.push(Buffer.from(value.buffer, value.byteOffset, value.length));

@@ -193,7 +193,7 @@ export function stepReadResponse(state: ConsensusState, response: ReadResponse):
 export function prepareFollower(state: ConsensusState): void {
   const { leader, self: from, term, outbox } = state;
   if (leader === undefined || leader === from) return;
-  for (let id = state.forwarded.nextRequestId(); id !== undefined; ) {
+  for (let id = state.forwarded.nextRequestId(); id !== undefined;) {
     outbox.send({ type: 'readRequest', from, to: leader, term, id });
     id = state.forwarded.nextRequestId();
   }

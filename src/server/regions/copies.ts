@@ -3,8 +3,8 @@ import { validateSpec } from '../../common/catalog/registration-spec.js';
 import { isCurrentPrimary } from '../../common/catalog/roles.js';
 import { isRoutable, route } from '../../common/catalog/routing.js';
 import { decodeHostPort, encodeInstance, markAsSuspect } from '../../common/codec/instance.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
-import { extendInstance, type Instance, isHealthy } from '../../common/model/instance.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
+import { type Instance, isHealthy } from '../../common/model/instance.js';
 import { validateName } from '../../common/model/path.js';
 import { type Copy, type ImportUpdate, toCopyId } from '../../common/model/regions.js';
 import type { VersionPolicy } from '../../common/model/split.js';
@@ -34,7 +34,7 @@ export function selectExports(
 
 /** An unapproved version is routed only for lack of another, so it must not attract a failover. */
 const asLastResort = memoizeWeak(
-  (instance: Instance): Instance => extendInstance(instance, { suspect: true }),
+  (instance: Instance): Instance => ({ ...instance, suspect: true }),
 );
 const withoutWeight = memoizeWeak((instance: Instance): Instance => ({ ...instance, weight: 0 }));
 

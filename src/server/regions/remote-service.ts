@@ -5,7 +5,7 @@ import { isSameCluster, isSupersededBy } from '../../common/catalog/epoch-compar
 import { ServiceNodes } from '../../common/catalog/service-view.js';
 import { getVersionPolicy } from '../../common/catalog/version-policy.js';
 import { decodeInstance, isInstancePath, readCuratorFields } from '../../common/codec/instance.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Instance } from '../../common/model/instance.js';
 import { hasReason } from '../../common/model/instance-status.js';
 import { RESTORED_SESSION_MS } from '../../common/model/limits.js';

@@ -155,7 +155,7 @@ export class AuditLog {
   page({ before, limit, isVisible }: AuditRequest) {
     const entries: AuditEntry[] = [];
     const isBefore = ({ row }: AuditRecord) => before === 0 || row.revision < before;
-    for (let index = countBefore(this.#records, isBefore); index > 0; ) {
+    for (let index = countBefore(this.#records, isBefore); index > 0;) {
       const record = this.#records[--index]!;
       if (record.isRemoved || isVisible?.(record.row) === false) continue;
       if (entries.length >= limit) return { entries, more: true };

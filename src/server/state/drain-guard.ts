@@ -10,7 +10,6 @@ import { isCapacity } from '../../common/catalog/routing.js';
 import { getVersionPolicy } from '../../common/catalog/version-policy.js';
 import { decodeInstance } from '../../common/codec/instance.js';
 import { decodeServiceNode } from '../../common/codec/service-node.js';
-import { groupBy } from '../../common/lib/collections/group-by.js';
 import { CANARY_GUARD_VERSION } from '../../common/model/cluster-version.js';
 import type { RejectedOutcome } from '../../common/model/command-outcome.js';
 import type { DrainImpact } from '../../common/model/hosts.js';
@@ -31,7 +30,7 @@ export function checkCapacity(
   state: TreeState,
   nodes: readonly NodeRecord[],
 ): RejectedOutcome | undefined {
-  const warnings = [...groupBy(nodes, ({ parent }) => parent!)].flatMap(
+  const warnings = [...Map.groupBy(nodes, ({ parent }) => parent!)].flatMap(
     ([service, drained]) => findCapacityLoss(toServiceDrain(state, service, drained)) ?? [],
   );
   if (warnings.length === 0) return undefined;

@@ -1,6 +1,5 @@
 /** The dry run of a drain. It uses the functions of the commands, and changes nothing. */
 import { instancePath, servicePath } from '../../common/codec/instance.js';
-import { groupBy } from '../../common/lib/collections/group-by.js';
 import { NO_AUTHOR } from '../../common/model/audit-records.js';
 import type { RejectedOutcome } from '../../common/model/command-outcome.js';
 import type { DrainPreview, DrainTarget } from '../../common/model/hosts.js';
@@ -26,7 +25,7 @@ export function previewDrain(
   const body = { kind: 'drainHost', host, until: 0, force: false, ...NO_AUTHOR } as const;
   const target = authorizeCommand(body, context) ?? findDrainTarget(body, context);
   if ('type' in target) return target;
-  const impacts = [...groupBy(target.nodes, ({ parent }) => parent!)].map(([node, nodes]) =>
+  const impacts = [...Map.groupBy(target.nodes, ({ parent }) => parent!)].map(([node, nodes]) =>
     computeImpact(state, node, nodes),
   );
   return { host: target.row.name, impacts };

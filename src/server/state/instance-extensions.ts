@@ -11,7 +11,7 @@ import { isCopyPath } from '../../common/codec/instance.js';
 import { EXTENSION } from '../../common/codec/instance-extension.js';
 import { decodeServiceNode } from '../../common/codec/service-node.js';
 import { encodeWith } from '../../common/codec/struct-codec.js';
-import { memoizeWeak } from '../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { MultiMap } from '../../common/lib/collections/multi-map.js';
 import type { CheckDefinition, HealthCheck } from '../../common/model/health-check.js';
 import type { Revision } from '../../common/model/id-types.js';

@@ -174,7 +174,7 @@ export class ServiceMembers {
 
   #toClaim(node: NodeRecord): AddressClaim {
     const { owner, createRevision, incarnation } = node.stat;
-    const claimRevision = createRevision > incarnation ? createRevision : incarnation;
+    const claimRevision = Math.max(createRevision, incarnation) as Revision;
     return { addressKey: this.#getAddressKey(node), owner, claimRevision };
   }
 

@@ -296,7 +296,7 @@ let slab = new ByteWriter(SLAB_BYTES);
  */
 export function encodePayloads(messages: readonly PeerMessage[]): Payload[] {
   const payloads: Payload[] = [];
-  for (let i = 0; i < messages.length; ) {
+  for (let i = 0; i < messages.length;) {
     const priority = getSendPriority(messages[i]!);
     const bytes = estimateBytes(messages[i]!);
     if (slab.length + bytes > SLAB_BYTES) slab = new ByteWriter(Math.max(SLAB_BYTES, bytes));

@@ -42,7 +42,7 @@ async function run({ seconds }) {
   const startMs = performance.now();
   const endMs = startMs + seconds * 1000;
   const keepWriting = async (write) => {
-    for (let atMs = startMs; atMs < endMs; ) {
+    for (let atMs = startMs; atMs < endMs;) {
       await write().catch(() => failed++);
       const nowMs = performance.now();
       latencies.push(nowMs - atMs);

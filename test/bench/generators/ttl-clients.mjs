@@ -43,7 +43,7 @@ async function run({ members, count, credentials = { tls: undefined } }) {
 }
 
 async function keepAlive(sendHeartbeat, addresses, firstMember) {
-  for (let member = firstMember; ; ) {
+  for (let member = firstMember; ;) {
     const interval = sleep(HEARTBEAT_MS);
     try {
       await sendHeartbeat(addresses[member % addresses.length]);

@@ -34,7 +34,7 @@ const VERSIONS = [
       'core@12.7.0 common@12.7.2 microservices@12.6.3 platform-express@12.6.3 platform-fastify@12.6.3',
   },
 ];
-const TOOLS = ['typescript@5.9.3', '@types/node@20.19.24', 'reflect-metadata@0.2.2', 'rxjs@7.8.2'];
+const TOOLS = ['typescript@5.9.3', '@types/node@26.6.13', 'reflect-metadata@0.2.2', 'rxjs@7.8.2'];
 const INSTALL_MS = 600_000;
 const PROTO =
   'syntax = "proto3"; package test; message Empty {} service Work { rpc Run(Empty) returns (Empty); }';

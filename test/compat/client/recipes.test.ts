@@ -36,7 +36,6 @@ import { findCommands, readCodeBlocks } from '../../support/system/languages.js'
 import { pack } from '../../support/system/npm-pack.js';
 
 const BLOCKS = readCodeBlocks('docs/guides/recipes.md');
-/** Later versions of Hono and Connect need Node.js 22. */
 const PACKAGES = [
   '@bufbuild/buf@1.76.0',
   '@bufbuild/protobuf@2.13.0',
@@ -50,7 +49,7 @@ const PACKAGES = [
   '@nestjs/core@12.7.0',
   '@nestjs/platform-express@12.6.3',
   '@oven/bun-linux-x64@1.5.0',
-  '@types/node@20.19.24',
+  '@types/node@26.6.13',
   'elysia@1.4.32',
   'express@5.3.0',
   'fastify@5.12.10',

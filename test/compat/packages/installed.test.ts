@@ -37,9 +37,7 @@ const SERVER_ONLY_PACKAGES = [
   'yaml',
   'jose',
 ];
-const [MAJOR, MINOR] = process.versions.node.split('.').map(Number) as [number, number];
-/** The newest undici version that this Node.js version supports. */
-const UNDICI = MAJOR > 22 || (MAJOR === 22 && MINOR >= 19) ? 'undici@8.14.1' : 'undici@7.30.2';
+const UNDICI = 'undici@8.14.1';
 
 let dir: string;
 /** Directory of a project that has only undici and, as `rollcall`, `rollcall-client`. */

@@ -24,7 +24,7 @@ const PACKAGES = [
   'esbuild@0.28.2',
   'ts-node@10.9.2',
   'typescript@5.9.3',
-  '@types/node@20.19.24',
+  '@types/node@26.6.13',
   'jest@30.5.2',
 ];
 const INSTALL_MS = 600_000;

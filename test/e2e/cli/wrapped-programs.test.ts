@@ -327,9 +327,7 @@ describe('as PID 1 of a container', () => {
     unshareProcess.stdout.on('data', (text) => (output.out += text));
     unshareProcess.stderr.on('data', (text) => (output.err += text));
     await expect.poll(() => output.out, POLL_OPTIONS).toMatch(/zombies \d+\n/);
-    const canReplaceItself = 'execve' in process;
-    expect(output.out).toBe(canReplaceItself ? 'zombies 0\n' : 'zombies 2\n');
-    expect(output.err.includes('docker run --init')).toBe(!canReplaceItself);
+    expect(output).toEqual({ out: 'zombies 0\n', err: '' });
     const children = readFileSync(
       `/proc/${unshareProcess.pid}/task/${unshareProcess.pid}/children`,
       'utf8',

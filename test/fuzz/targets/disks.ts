@@ -103,7 +103,7 @@ const PAYLOAD_LENGTH_OFFSET = 16;
 function endsBetweenFrames(bytes: Uint8Array, original: Buffer): boolean {
   const magic = original.subarray(0, 4);
   const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
-  for (let offset = 0; magic.equals(original.subarray(offset, offset + magic.length)); ) {
+  for (let offset = 0; magic.equals(original.subarray(offset, offset + magic.length));) {
     if (offset >= used) return offset > 0;
     const payloadBytes = original.readUInt32LE(offset + PAYLOAD_LENGTH_OFFSET);
     const end = offset + FRAME_HEADER_BYTES + payloadBytes;

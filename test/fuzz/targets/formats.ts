@@ -2,7 +2,7 @@
  * Fuzz targets for Rollcall's own binary formats: commands, rows, peer messages and frames, as
  * received from peers, disks and clients.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ByteReader, ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import {
   decodeBackupHeader,
@@ -39,7 +39,7 @@ import { encodeEntry, getRequiredVersion } from '../../support/state/driver.js';
 import { roundTrip, type Target } from '../target.js';
 
 /** Returns samples of an arbitrary, with a fixed seed so that every run gets the same ones. */
-export function samples<T>(arbitrary: fc.Arbitrary<T>, count = 40): T[] {
+export function samples<T>(arbitrary: fc.Arbitrary<T>, count = 40): Promise<T[]> {
   return fc.sample(arbitrary, { seed: 1, numRuns: count });
 }
 
@@ -52,7 +52,7 @@ function encodeToBytes(write: (writer: ByteWriter) => void): Uint8Array {
 const command: Target = {
   name: 'command',
   description: 'log entries, from peers and from disk',
-  seeds: samples(anyCommandBody).map((body, i) =>
+  seeds: (await samples(anyCommandBody)).map((body, i) =>
     encodeEntry(body, { session: i, seq: i, epoch: 1 }),
   ),
   run: roundTrip(decodeCommand, ({ envelope, body }) =>
@@ -65,7 +65,7 @@ const command: Target = {
 const outcome: Target = {
   name: 'outcome',
   description: 'stored outcomes of a session',
-  seeds: samples(anyOutcome).map((sample) =>
+  seeds: (await samples(anyOutcome)).map((sample) =>
     encodeToBytes((writer) => encodeOutcome(sample, writer)),
   ),
   run: roundTrip(decodeOutcome, (sample) =>
@@ -76,7 +76,7 @@ const outcome: Target = {
 const message: Target = {
   name: 'raft-message',
   description: 'consensus messages, from peers',
-  seeds: samples(anyRaftMessage()).map((sample) =>
+  seeds: (await samples(anyRaftMessage())).map((sample) =>
     encodeToBytes((writer) => encodeMessage(sample, writer)),
   ),
   run: roundTrip(decodeMessage, (sample) =>
@@ -87,7 +87,7 @@ const message: Target = {
 const peer: Target = {
   name: 'peer-messages',
   description: 'all messages between members',
-  seeds: samples(fc.array(anyPeerMessage(), { maxLength: 3 })).map(encodePeerMessages),
+  seeds: (await samples(fc.array(anyPeerMessage(), { maxLength: 3 }))).map(encodePeerMessages),
   run: roundTrip(decodePeerMessages, encodePeerMessages),
 };
 
@@ -110,7 +110,7 @@ const hello: Target = {
 const run: Target = {
   name: 'run',
   description: 'log batches',
-  seeds: samples(anyLogBatch()).map((sample) =>
+  seeds: (await samples(anyLogBatch())).map((sample) =>
     encodeToBytes((writer) => encodeLogBatch(sample, writer)),
   ),
   run: roundTrip(
@@ -122,7 +122,7 @@ const run: Target = {
 const configuration: Target = {
   name: 'configuration',
   description: 'membership configurations in the log',
-  seeds: samples(anyConfiguration()).map(encodeConfiguration),
+  seeds: (await samples(anyConfiguration())).map(encodeConfiguration),
   run: roundTrip(decodeConfiguration, encodeConfiguration),
 };
 
@@ -135,7 +135,7 @@ function rowBytes(row: StateRow): Uint8Array {
 const row: Target = {
   name: 'row',
   description: 'rows of a checkpoint, from the disk and from a peer',
-  seeds: samples(anyRow).map(rowBytes),
+  seeds: (await samples(anyRow)).map(rowBytes),
   run: roundTrip((bytes) => {
     const keyEnd = 1 + (bytes[0] ?? 0);
     return decodeRow({ key: bytes.slice(1, keyEnd), value: bytes.slice(keyEnd) });
@@ -147,7 +147,7 @@ const rows: Target = {
   description: 'a snapshot chunk sent to another member',
   seeds: [
     encodeRows(
-      samples(anyRow, 5).map((sample) => {
+      (await samples(anyRow, 5)).map((sample) => {
         const { key, value } = encodeRow(sample);
         return [key, value] as const;
       }),
@@ -181,7 +181,7 @@ const backupHead: Target = {
 const frame: Target = {
   name: 'frame',
   description: 'frames between members',
-  seeds: samples(fc.uint8Array({ maxLength: 60 })).map((bytes) =>
+  seeds: (await samples(fc.uint8Array({ maxLength: 60 }))).map((bytes) =>
     Buffer.concat([PREFACE, encodeFrame('messages', [bytes]), encodeFrame('ping')]),
   ),
   run: (input) => {

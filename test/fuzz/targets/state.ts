@@ -77,7 +77,7 @@ function packEntries(entries: readonly Uint8Array[]): Uint8Array {
 }
 
 function* unpackEntries(input: Uint8Array): Generator<Uint8Array> {
-  for (let offset = 0; offset + LENGTH_BYTES <= input.length; ) {
+  for (let offset = 0; offset + LENGTH_BYTES <= input.length;) {
     const end = offset + LENGTH_BYTES + ((input[offset]! << 8) | input[offset + 1]!);
     yield input.slice(offset + LENGTH_BYTES, end);
     offset = end;
@@ -98,7 +98,7 @@ function applyAll(entries: Iterable<Uint8Array>): Tree {
 const apply: Target = {
   name: 'apply',
   description: 'committed log entries with arbitrary content',
-  seeds: [...samples(anyCommandBody, 60), ...HEALTH_SEEDS].map((body, i) =>
+  seeds: [...(await samples(anyCommandBody, 60)), ...HEALTH_SEEDS].map((body, i) =>
     packEntries([encodeEntry(body, i % 2 === 0 ? {} : { session: 1, epoch: 1, seq: 2 })]),
   ),
   run: (input) => {

@@ -344,7 +344,7 @@ describe('a registration', () => {
     const registration = await register(cluster.connect(), 'a', { maintenance: 'x' });
     const { revision } = registration;
     expect(revision).toBe(registration.instance.createRevision);
-    for (let seen = 0; seen < revision; ) {
+    for (let seen = 0; seen < revision;) {
       const { value, done } = await events.next();
       expect(done).toBeFalsy();
       if (value.instance !== undefined) expect(value.instance.state).toBe('DOWN');

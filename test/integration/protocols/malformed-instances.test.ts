@@ -4,7 +4,7 @@
  * a mirror copies protocol data unchecked.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SaxesParser } from 'saxes';
 import { expect, test } from 'vitest';
 import { decodeSpec } from '../../../src/common/codec/instance.js';
@@ -96,7 +96,7 @@ const arbitraryInstance = fc
 function checkWithMalformedInstance(
   assertion: (instances: readonly Instance[]) => Promise<void> | void,
 ) {
-  const property = fc.asyncProperty(arbitraryInstance, async (malformed) =>
+  const property = fc.property(arbitraryInstance, async (malformed) =>
     assertion([VALID_INSTANCE, malformed, malformed]),
   );
   return fc.assert(property, { numRuns: 300 });

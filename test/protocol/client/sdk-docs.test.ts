@@ -34,8 +34,7 @@ async function runExample(
 ): Promise<Readonly<Record<string, unknown>>> {
   const matches = BLOCKS.filter((text) => text.includes(fragment));
   expect(matches).toHaveLength(1);
-  // Node.js 20 and 22 cannot parse `await using`.
-  const source = matches[0]!.replace(/^import .*$/m, '').replace('await using ', 'const ');
+  const source = matches[0]!.replace(/^import .*$/m, '');
   const scope = { client, ...variables };
   const program = new AsyncFunction(
     ...Object.keys(scope),
@@ -137,8 +136,11 @@ test('the documented example for unique IDs needs only the grants on its node', 
   expect((orders as { next(): bigint }).next()).toBeGreaterThan(0n);
 });
 
-test('the documented example for sessions creates an ephemeral node', async () => {
+test('the documented example for sessions has an ephemeral node until the end of its scope', async () => {
   const worker = await cluster.connectAs(await cluster.createPathRole('/workers'));
-  await runExample('client.session(', { client: worker, stop: () => {} });
-  expect((await worker.list('/workers')).nodes).toHaveLength(1);
+  const { inScope } = await runExample('client.session(', { client: worker, stop: () => {} }, [
+    "inScope: await client.list('/workers')",
+  ]);
+  expect(inScope).toHaveProperty('nodes.length', 1);
+  expect((await worker.list('/workers')).nodes).toEqual([]);
 });

@@ -217,7 +217,7 @@ test('E7, E8 with 300,000 children of one node, the leader stays stable and list
   }
   expect(await fixture.metric(await fixture.untilLeader(), 'checkpoints_total')).toBeGreaterThan(0);
   let listedCount = 0;
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page = await writer.list('/many', { after, timeoutMs: TIMEOUT_MS });
     listedCount += page.nodes.length;
     after = page.next;

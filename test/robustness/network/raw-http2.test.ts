@@ -63,7 +63,7 @@ function residentBytes(): number {
 /** Sends generated frames until the flood limit is reached or the connection is closed. */
 async function flood(connection: RawConnection, makeFrame: (i: number) => Buffer): Promise<void> {
   let sent = 0;
-  for (let i = 0; sent < FLOOD_BYTES && i < 400 * CHUNK_FRAMES; ) {
+  for (let i = 0; sent < FLOOD_BYTES && i < 400 * CHUNK_FRAMES;) {
     const chunk = Buffer.concat(Array.from({ length: CHUNK_FRAMES }, () => makeFrame(i++)));
     sent += chunk.length;
     if (!(await connection.send(chunk))) return;
@@ -248,7 +248,7 @@ async function startHostileServer(makeFrame: (i: number) => Buffer): Promise<str
 }
 
 async function streamFrames(socket: Socket, makeFrame: (i: number) => Buffer): Promise<void> {
-  for (let i = 0; i < 100 * CHUNK_FRAMES && !socket.destroyed; ) {
+  for (let i = 0; i < 100 * CHUNK_FRAMES && !socket.destroyed;) {
     const chunk = Buffer.concat(Array.from({ length: CHUNK_FRAMES }, () => makeFrame(i++)));
     if (!socket.write(chunk)) await sleep(5);
   }

@@ -27,7 +27,6 @@ export function createRecipeDeps(client: Client, options: SessionOptions = {}): 
   const session = new SharedSession({
     time: systemTime,
     open: () => client.session({ timeoutMs: SHORT_SESSION_TIMEOUT_MS, ...options }),
-    onClosed: () => holders.onIdle(),
   });
   const holders = new Holders(systemTime);
   const environment = { time: systemTime, holders };

@@ -2,7 +2,7 @@
  * fast-check arbitraries for valid log batches, Raft configurations and Raft messages, used in
  * codec round-trip tests.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { encodeConfiguration } from '../../../src/common/codec/log-batch.js';
 import { MEMBERSHIP_AUDIT_ACTIONS } from '../../../src/common/model/audit-records.js';
 import { asIndex, asMemberId, asTerm } from '../../../src/common/model/id-types.js';

@@ -1,7 +1,7 @@
 /**
  * fast-check arbitraries for command bodies, node stats and outcomes that respect the size limits.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { CommandBody, Guard } from '../../../src/common/model/command.js';
 import type { Outcome } from '../../../src/common/model/command-outcome.js';
 import { REJECTION_CODES } from '../../../src/common/model/errors.js';

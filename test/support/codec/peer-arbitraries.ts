@@ -1,6 +1,6 @@
 /** fast-check arbitraries for peer messages between members, and a helper that encodes them. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import { encodePeerMessage } from '../../../src/common/codec/peer-messages.js';
 import { ERROR_CODES } from '../../../src/common/model/errors.js';

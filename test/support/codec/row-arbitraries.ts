@@ -1,6 +1,6 @@
 /** fast-check arbitraries for checkpoint rows, and a helper that encodes them. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ByteWriter } from '../../../src/common/codec/byte-buffer.js';
 import {
   type Row,

@@ -1,7 +1,6 @@
 /** The coherence test's clients of Consul, the REST API and Eureka. */
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { groupBy } from '../../../src/common/lib/collections/group-by.js';
 import { send } from './http.js';
 import { type Connection, DENIED, RETRY_MS, type Reader, StreamedList } from './reader.js';
 
@@ -102,7 +101,7 @@ export const eventStream = (path: string): Reader => ({
 });
 
 function computeEurekaHash(instances: Iterable<{ readonly status: string }>): string {
-  return [...groupBy(instances, ({ status }) => status)]
+  return [...Map.groupBy(instances, ({ status }) => status)]
     .map(([status, { length }]) => `${status}_${length}_`)
     .sort()
     .join('');

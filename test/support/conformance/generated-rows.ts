@@ -7,7 +7,6 @@ import { expect, vi } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { FAIL_OPEN_FIELD, ON } from '../../../src/common/codec/balancing-fields.js';
 import { decodeSpec, encodeInstance, instancePath } from '../../../src/common/codec/instance.js';
-import { groupBy } from '../../../src/common/lib/collections/group-by.js';
 import { INSTANCE_STATES } from '../../../src/common/model/instance.js';
 import { type ImportStatus, REGION_STALE_MS } from '../../../src/common/model/regions.js';
 import { writeRelease } from '../builders/release.js';
@@ -51,7 +50,7 @@ export function toBatches(rows: readonly Row[]): Row[][] {
   const isRestored = (row: Row) => listTraits(row).includes('restored');
   const toKey = (row: Row) =>
     [isRestored(row), listTraits(row).includes('remote'), row.isCut].join();
-  return [...groupBy(rows, toKey).values()].flatMap((group) => {
+  return [...Map.groupBy(rows, toKey).values()].flatMap((group) => {
     const size = isRestored(group[0]!) ? RESTORED_BATCH_ROWS_MAX : BATCH_ROWS_MAX;
     const length = Math.ceil(group.length / size);
     return Array.from({ length }, (_, i) => group.slice(i * size, (i + 1) * size));

@@ -262,7 +262,7 @@ export async function readAllNodes(
   consistency: Consistency,
 ): Promise<Map<string, TreeNode>> {
   const nodesByPath = new Map<string, TreeNode>();
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const options = { recursive: true, withData: true, after, consistency, timeoutMs: 20_000 };
     const page = await tree.list('/', options);
     for (const node of page.nodes) nodesByPath.set(node.path, node);

@@ -164,7 +164,7 @@ export class WriteLoad {
     client: Client,
     consistency?: Consistency,
   ): Promise<void> {
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const page = await client.list(parentPath, {
         after,
         withData: true,

@@ -7,7 +7,7 @@ import childProcess from 'node:child_process';
 import dgram from 'node:dgram';
 import { syncBuiltinESMExports } from 'node:module';
 import net from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, inject } from 'vitest';
 import { FOLDERS } from '../../tiers.mjs';
 

@@ -106,7 +106,7 @@ function runStep(rollout: Rollout, service: Service, draw: RandomFloat): Rollout
   const reports = new Map<number, SplitReport>();
   const { weight } = rollout.split;
   let requests = 0;
-  for (let elapsedMs = 0; elapsedMs < STEP_MS_MAX; ) {
+  for (let elapsedMs = 0; elapsedMs < STEP_MS_MAX;) {
     // Later reports change the totals little, so they are evaluated less often.
     const ms = elapsedMs < 180_000 ? CALL_REPORT_MS : 60_000;
     const isCold = elapsedMs < service.coldMs || requests < service.coldRequests;

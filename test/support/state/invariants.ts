@@ -9,7 +9,6 @@ import {
   isServicePath,
 } from '../../../src/common/codec/instance.js';
 import { assert } from '../../../src/common/lib/assert.js';
-import { groupBy } from '../../../src/common/lib/collections/group-by.js';
 import { NO_SESSION } from '../../../src/common/model/id-types.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../../src/common/model/limits.js';
 import {
@@ -313,7 +312,7 @@ function checkPrimaries(state: TreeState): void {
   for (const { row } of state.formerPrimaries.records())
     assert(nodes.get(row.path) !== undefined, 'former primaries of a removed service');
   const instances = [...nodes.values()].filter(isInstance);
-  for (const [service, members] of groupBy(instances, (node) => node.parent!.path)) {
+  for (const [service, members] of Map.groupBy(instances, (node) => node.parent!.path)) {
     const statuses = decideClaims(service, members, state);
     for (const node of members)
       assert(

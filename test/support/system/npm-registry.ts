@@ -8,7 +8,6 @@ import { freePorts } from '../network/ports.js';
 import { TEST_TIMEOUT_MS } from '../runner/timeouts.js';
 import { RELEASE_DATE_CUTOFF } from './install.js';
 
-/** Later versions need Node.js 22. */
 export const VERDACCIO = 'verdaccio@6.8.0';
 
 export interface NpmRegistry {

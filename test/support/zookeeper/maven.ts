@@ -26,8 +26,7 @@ export interface FetchedProgram {
 }
 
 type FetchJarsResult =
-  | { readonly classPath: string; readonly missing?: undefined }
-  | { readonly missing: string };
+  { readonly classPath: string; readonly missing?: undefined } | { readonly missing: string };
 
 /**
  * Downloads the dependencies of a pom and returns a class path that starts with `dir`, for local

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createSharedDeadline } from '../../../src/client/core/deadline.js';
 import type { DeadlineEntry } from '../../../src/client/core/operation.js';
@@ -31,13 +31,13 @@ describe('deadlines', () => {
     expect(deadlines.nextDueMs()).toBe(Number.POSITIVE_INFINITY);
   });
 
-  test('the deadline queue matches a plain-list model under random operations', () => {
+  test('the deadline queue matches a plain-list model under random operations', async () => {
     const step = fc.oneof(
       fc.record({ type: fc.constant('add' as const), timeoutMs: fc.constantFrom(1, 5, 5, 50) }),
       fc.record({ type: fc.constant('remove' as const), itemIndex: fc.nat(20) }),
       fc.record({ type: fc.constant('pass' as const), ms: fc.nat(10) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const deadlines = new DeadlineQueue();
         let pendingItems: DeadlineEntry[] = [];

@@ -4,7 +4,7 @@
  */
 import { readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type CachedInstanceList,
@@ -95,8 +95,8 @@ describe('the disk cache format', () => {
     ).toMatchInlineSnapshot(`"the file is corrupt: checksum mismatch"`);
   });
 
-  test('random bytes are rejected as a cache file', () => {
-    fc.assert(
+  test('random bytes are rejected as a cache file', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
         expect(decodeFully(Buffer.from(bytes)).rejectReason).toBeDefined();
       }),
@@ -145,9 +145,9 @@ describe('the disk cache format', () => {
 });
 
 describe('disk cache files', () => {
-  test('a cache file name is safe and unique for any service name', () => {
+  test('a cache file name is safe and unique for any service name', async () => {
     const name = fc.string({ minLength: 1, maxLength: 255, unit: 'grapheme' });
-    fc.assert(
+    await fc.assert(
       fc.property(name, name, (a, b) => {
         expect(getCacheFileName({ service: a })).toMatch(
           /^[a-z0-9_-]{1,60}\.[0-9a-f]{16}\.instances$/,

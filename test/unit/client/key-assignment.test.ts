@@ -1,5 +1,5 @@
 /** Tests the assignment of keys by letting participants carry it out in random small steps. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KeyAssigner, type Offer } from '../../../src/client/recipes/key-assignment.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
@@ -43,9 +43,9 @@ function settle(owners: Map<string, string>, offers: Offer[], seed: number): num
 const countKeys = (owners: Map<string, string>, participant: string) =>
   [...owners.values()].filter((owner) => owner === participant).length;
 
-test('a join or leave stops only the keys that must move, and leaves the counts within one', () => {
+test('a join or leave stops only the keys that must move, and leaves the counts within one', async () => {
   const sizes = [fc.integer({ min: 2, max: 8 }), fc.nat(40), fc.nat()] as const;
-  fc.assert(
+  await fc.assert(
     fc.property(...sizes, (count, keyCount, seed) => {
       const [participants, keys] = [range(count, 'p'), range(keyCount, 'k')];
       const owners = new Map<string, string>();
@@ -65,9 +65,9 @@ test('a join or leave stops only the keys that must move, and leaves the counts 
   );
 });
 
-test('with different lists, each key goes to one who lists it, and no move would even the counts', () => {
+test('with different lists, each key goes to one who lists it, and no move would even the counts', async () => {
   const lists = fc.array(fc.subarray(range(16, 'k')), { minLength: 1, maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(lists, fc.nat(), (keyLists, seed) => {
       const offers = keyLists.map((keys, i) => ({ participant: `p${i}`, keys }));
       const owners = new Map<string, string>();

@@ -2,7 +2,7 @@
  * Tests the outbox, the client's queue of outgoing operations: which are sent, in which order and
  * with which sequence numbers, however often the stream is lost.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { abortedError } from '../../../src/client/core/errors.js';
 import { Operation } from '../../../src/client/core/operation.js';
@@ -182,8 +182,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ type: fc.constant('turnAway' as const) }) },
 );
 
-test('sequence numbers arrive without gaps on every stream, despite lost streams and rejections', () => {
-  fc.assert(
+test('sequence numbers arrive without gaps on every stream, despite lost streams and rejections', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const outbox = new Outbox();
       let queue: number[] = [];

@@ -1,5 +1,5 @@
 /** Tests how a client derives the state of its session from its own clock (S13). */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SessionStateTracker, type SessionTiming } from '../../../src/client/core/session.js';
 
@@ -154,7 +154,7 @@ test('a session that owns no ephemeral nodes becomes LOST only when the cluster 
   expect(tracker.state).toBe('LOST');
 });
 
-test('the session state always changes exactly at the due time that the tracker reports, despite floating-point rounding', () => {
+test('the session state always changes exactly at the due time that the tracker reports, despite floating-point rounding', async () => {
   const fractionalMs = fc.double({ min: 1, max: 1e7, noNaN: true });
   const property = fc.property(
     fractionalMs,
@@ -170,5 +170,5 @@ test('the session state always changes exactly at the due time that the tracker 
       expect(tracker.tick(tracker.nextDueMs(sentAtMs + timeoutMs))).toBe('LOST');
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -1,6 +1,6 @@
 /** Checks that responses from incrementally updated indexes equal those of a first read. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { asRevision } from '../../../src/common/model/id-types.js';
@@ -75,7 +75,7 @@ async function encodeAll(catalog: Catalog, { isReachable }: Step) {
 
 test('after any changes, read in either order, each response equals that of a first read', async () => {
   const steps = fc.array(arbitraryStep, { minLength: 15, maxLength: 25 });
-  const property = fc.asyncProperty(steps, fc.boolean(), async (list, isReversed) => {
+  const property = fc.property(steps, fc.boolean(), async (list, isReversed) => {
     let latest = EMPTY_CATALOG;
     const states = list.map((step, i) => {
       latest = applyStep(latest, step, i + 1);

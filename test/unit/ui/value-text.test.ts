@@ -1,18 +1,18 @@
 /** Tests that the value editor's formatter and diff neither change nor hide any of a value. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { computeDiffRows } from '../../../src/ui/pages/tree/line-diff.js';
 import { formatJson, looksLikeJson } from '../../../src/ui/pages/tree/value-text.js';
 
 const listTokens = (json: string) => json.match(/"(?:[^"\\]|\\.)*"|[^\s"]/gs);
 
-test('formatting JSON keeps every token', () => {
+test('formatting JSON keeps every token', async () => {
   const literal = fc.oneof(
     fc.json({ maxDepth: 2 }),
     fc.bigInt().map(String),
     fc.constantFrom('1.0', '-0', '1e999', '1E+2', '"\\u0041\\/"', '{"2":0,"1":0,"1":1}'),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(literal), (items) => {
       const json = `[${items.join(',')}]`;
       expect(listTokens(formatJson(json))).toEqual(listTokens(json));
@@ -31,9 +31,9 @@ test.each([
   expect(looksLikeJson(text)).toBe(isJson);
 });
 
-test('the changed rows of a diff turn the old text into the new one', () => {
+test('the changed rows of a diff turn the old text into the new one', async () => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', '\n', '\r\n'), maxLength: 60 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (before, after) => {
       const oldLines = before.split(/(?<=\n)/);
       const rebuilt = computeDiffRows(before, after)!.flatMap((row) => {

@@ -2,7 +2,6 @@
 import type { Instance, ServiceLoss } from '../../../client/index.js';
 import { isExcessiveLoss } from '../../../common/catalog/capacity-guard.js';
 import { isCapacity } from '../../../common/catalog/routing.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { coversService, type Host, toHostKey } from '../../../common/model/hosts.js';
 import { Failure } from '../../errors.js';
 import type { ServiceState } from './ownership.js';
@@ -18,7 +17,9 @@ export class DeregistrationGuard {
     const instanceChanges = changes.flatMap(({ action, resource }) =>
       resource.kind === 'Instance' ? { action, resource } : [],
     );
-    for (const [service, items] of groupBy(instanceChanges, (it) => getServiceKey(it.resource))) {
+    for (const [service, items] of Map.groupBy(instanceChanges, (it) =>
+      getServiceKey(it.resource),
+    )) {
       const deletions = items.filter(({ action }) => action === 'delete');
       if (deletions.length === 0) continue;
       const ids = new Set(deletions.map(({ resource }) => toInstanceFields(resource).id));

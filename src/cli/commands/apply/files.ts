@@ -7,7 +7,6 @@ import { toJsonSchema } from '@valibot/to-json-schema';
 import * as v from 'valibot';
 import { stringify } from 'yaml';
 import { isJsonObject } from '../../../common/codec/untrusted-json.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { formatSizeLimit, InvalidFileError } from '../../../common/lib/file-text.js';
 import { readTextFile } from '../../../common/lib/fs/read-text-file.js';
 import { YAML_DOCUMENT_LENGTH_MAX } from '../../../common/yaml/limits.js';
@@ -176,7 +175,7 @@ export function writeResources(directory: string, resources: readonly Resource[]
     join(directory, SCHEMA_FILE),
     `${JSON.stringify(toJsonSchema(RESOURCE, { typeMode: 'output', ignoreActions: ['to_lower_case'] }), null, 2)}\n`,
   );
-  for (const [namespace, items] of groupBy(resources, (item) => item.namespace)) {
+  for (const [namespace, items] of Map.groupBy(resources, (item) => item.namespace)) {
     const text = SCHEMA_COMMENT + formatResources(items);
     writeFileSync(join(directory, `${namespace}.yaml`), text);
   }

@@ -2,7 +2,6 @@
 
 import type { Client } from '../../../client/index.js';
 import { instancePath, servicePath } from '../../../common/codec/instance.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import type { Verb } from '../../../common/model/access.js';
 import { isRollcallError } from '../../../common/model/errors.js';
 import { ROOT } from '../../../common/model/path.js';
@@ -55,7 +54,7 @@ export async function checkPermissions(
       !current.has(getResourceKey(resource)) && (!isLimited || unmanaged.has(resource.namespace)),
   );
   const denials = new Map<Declaration, string | undefined>();
-  for (const [namespace, items] of groupBy(absent, ({ resource }) => resource.namespace)) {
+  for (const [namespace, items] of Map.groupBy(absent, ({ resource }) => resource.namespace)) {
     const exists = unmanaged.has(namespace);
     const checker = new PermissionChecker(await getClient(exists ? namespace : scope));
     await readInBatches(items, async (item) => {

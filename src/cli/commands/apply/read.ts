@@ -13,7 +13,6 @@ import {
   servicePath,
 } from '../../../common/codec/instance.js';
 import { decodeServiceNode } from '../../../common/codec/service-node.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { ignoreErrorCodes } from '../../../common/model/errors.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import { DEFAULT_NAMESPACE } from '../../../common/model/namespace.js';
@@ -149,13 +148,13 @@ export async function readServiceStates(
     it.kind === 'Instance' && state.unmanaged.has(it.namespace) ? it : [],
   );
   const services = new Map<string, ServiceState>();
-  for (const [namespace, items] of groupBy(instances, (it) => it.namespace)) {
+  for (const [namespace, items] of Map.groupBy(instances, (it) => it.namespace)) {
     const client = await getClient(namespace);
     const hosts = prune ? await client.admin.hosts({ recordsOnly: true }) : [];
     // An author who may not list all overrides reads those of each service.
     const allOverrides = await client.admin.overrides().catch(ignoreErrorCodes('DENIED'));
-    const overridesByService = allOverrides && groupBy(allOverrides, (it) => it.service);
-    await readInBatches([...groupBy(items, getServiceKey)], async ([key, resources]) => {
+    const overridesByService = allOverrides && Map.groupBy(allOverrides, (it) => it.service);
+    await readInBatches([...Map.groupBy(items, getServiceKey)], async ([key, resources]) => {
       const { service } = toInstanceFields(resources[0]!);
       const known = {
         ...(overridesByService && { overrides: overridesByService.get(service) ?? [] }),

@@ -126,7 +126,7 @@ async function mintLeaf(authority: CertKeyPair, options: LeafCertOptions): Promi
     publicKey: keys.publicKey,
     signingKey: await importSigningKey(authority.key),
     notBefore,
-    notAfter: notAfter < issuer.notAfter ? notAfter : issuer.notAfter,
+    notAfter: new Date(Math.min(notAfter.getTime(), issuer.notAfter.getTime())),
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),

@@ -6,7 +6,7 @@
 import type { InstanceFields } from '../../../client/index.js';
 import { mayLackPort, validateSpec } from '../../../common/catalog/registration-spec.js';
 import { instancePath } from '../../../common/codec/instance.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
 import { hasPort, type Instance, pickRegistrationFields } from '../../../common/model/instance.js';
 import { MIRRORED_FROM } from '../../../common/model/instance-extension.js';

@@ -12,11 +12,7 @@ import {
 } from '../../../common/codec/instance.js';
 import { MIRROR_CONCURRENT_WRITES_MAX } from '../../../common/model/client-limits.js';
 import type { CheckReport } from '../../../common/model/health-check.js';
-import {
-  extendInstance,
-  type Instance,
-  type InstanceSpec,
-} from '../../../common/model/instance.js';
+import type { Instance, InstanceSpec } from '../../../common/model/instance.js';
 import type { ProtocolData } from '../../../common/model/instance-extension.js';
 import type { TreeNode } from '../../../common/model/node.js';
 
@@ -139,7 +135,7 @@ export class CatalogReplica {
     if (!isInstancePath(node.path)) return;
     const decoded = decodeInstance(node);
     const curatorFields = decoded && readCuratorFields(decoded, node.data);
-    const instance = curatorFields ? extendInstance(decoded, { curatorFields }) : decoded;
+    const instance = curatorFields ? { ...decoded, curatorFields } : decoded;
     if (instance === undefined) this.instances.delete(node.path);
     else this.instances.set(node.path, instance);
     if (instance && node.extension) instancesWithExtension.add(instance);

@@ -48,7 +48,7 @@ export class ZooKeeperSource implements MirrorSource {
     try {
       await connection.request(SYNC, (writer) => writer.text(path));
       const nodes = new ServiceNodes(connection, path);
-      for (let changedPaths: Iterable<string> = [path]; !signal.aborted; ) {
+      for (let changedPaths: Iterable<string> = [path]; !signal.aborted;) {
         await nodes.readAll(changedPaths);
         yield () => ({ ...nodes.list(), identity });
         changedPaths = await connection.changes();
@@ -112,7 +112,7 @@ class ServiceNodes {
 
   /** Reads the given paths and any new descendants that are discovered below them. */
   async readAll(paths: Iterable<string>): Promise<void> {
-    for (let pendingPaths = [...paths]; pendingPaths.length > 0; ) {
+    for (let pendingPaths = [...paths]; pendingPaths.length > 0;) {
       const discoveredPaths: string[] = [];
       await forEachInBatches(pendingPaths, ZOOKEEPER_CONCURRENT_REQUESTS_MAX, async (path) => {
         discoveredPaths.push(...(await this.#read(path)));

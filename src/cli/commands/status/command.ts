@@ -279,7 +279,7 @@ export async function waitUntilSafeToRestart(
 ): Promise<ClusterStatus> {
   const deadlineMs = performance.now() + timeoutMs;
   let previousStatus = await tryReadStatus(client);
-  for (let lastBlocker = ''; ; ) {
+  for (let lastBlocker = ''; ;) {
     await sleep(POLL_MS);
     const clusterStatus = await tryReadStatus(client);
     const committedRevision = previousStatus?.reference.commitIndex ?? 0;

@@ -72,7 +72,7 @@ export class ZooKeeperConnection {
   private constructor(address: string, socket: Socket) {
     this.address = address;
     this.#socket = socket;
-    socket.on('data', (chunk) => this.#read(chunk));
+    socket.on('data', (chunk: Buffer) => this.#read(chunk));
     socket.on('error', (error) => this.#fail(error.message));
     socket.on('close', () => this.#fail('the server closed the connection'));
   }

@@ -4,7 +4,7 @@ import { InstanceKeys } from '../../../common/catalog/instance-keys.js';
 import { getRole } from '../../../common/catalog/roles.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
 import { getUrlParts } from '../../../common/catalog/url-parts.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import { invalidArgument } from '../../../common/model/errors.js';
 import type { Instance } from '../../index.js';

@@ -250,9 +250,8 @@ class Exchange {
     try {
       const pool = service.poolFor(instance);
       const body = attempt.trackUpload(request.body);
-      // A spread with further fields would create a hidden class for each request on Node.js 20.
       const overrides: object = { origin: undefined, path, body, headersTimeout };
-      return pool.dispatch(Object.assign({}, request, overrides), attempt);
+      return pool.dispatch({ ...request, ...overrides }, attempt);
     } catch (cause) {
       const error = new Error(`requests cannot be sent to ${instance.url}`, { cause });
       attempt.onResponseError(this.control, error);

@@ -4,7 +4,7 @@
  */
 import { addAbortListener } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
 import { check, validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';

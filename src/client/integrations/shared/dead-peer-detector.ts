@@ -9,7 +9,7 @@
 import { connect, type Socket } from 'node:net';
 import { InstanceKeys } from '../../../common/catalog/instance-keys.js';
 import { exponentialDelayMs } from '../../../common/lib/backoff.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import type { Cancel, Time } from '../../../common/lib/environment.js';
 import { startRunningTimer } from '../../../common/lib/time/running-time.js';
 import { systemTime } from '../../../common/lib/time/system-clock.js';

@@ -15,7 +15,6 @@ export const runOutsideContext = AsyncLocalStorage.snapshot();
 export function bindAsyncContext<Args extends unknown[], Result>(
   fn: (...args: Args) => Result,
 ): (...args: Args) => Result {
-  // On Node.js 20, `AsyncLocalStorage.snapshot()` would retain 8 kB for every registration.
   const resource = new AsyncResource('Rollcall');
   return (...args) => resource.runInAsyncScope(fn, undefined, ...args);
 }

@@ -12,7 +12,7 @@ export function readTextFile(file: string | number, bytesMax: number): string {
   const fd = typeof file === 'number' ? file : openSync(file, 'r');
   try {
     const chunks: Buffer[] = [];
-    for (let totalBytes = 0; totalBytes <= bytesMax; ) {
+    for (let totalBytes = 0; totalBytes <= bytesMax;) {
       const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
       const length = readSync(fd, chunk);
       if (length === 0) return decodeText(Buffer.concat(chunks));

@@ -4,7 +4,7 @@
  * and notifications keep running however many there are. Only a few computations for clients run at
  * once, because in round-robin order all would hold their memory, and none would finish in time.
  */
-import { memoizeWeak } from '../collections/group-by.js';
+import { memoizeWeak } from '../collections/memoize.js';
 import type { Time } from '../environment.js';
 
 /** Length of a slice, and of the pause after it. */

@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import type { JWK } from 'jose';
 import { isInlineKeySet, parseKeySet } from '../../codec/jwt-issuer.js';
-import { memoizeWeak } from '../../lib/collections/group-by.js';
+import { memoizeWeak } from '../../lib/collections/memoize.js';
 import type { Cancel, Logger, Time } from '../../lib/environment.js';
 import { type IssuerRule, KUBERNETES_KEYS } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';

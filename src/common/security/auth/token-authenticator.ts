@@ -63,9 +63,7 @@ interface LoginAttempt extends RemoteClient {
  * when the token is invalid or is a JWT that is not cached yet, and synchronous otherwise.
  */
 export type AuthenticationResult =
-  | TokenIdentity
-  | RollcallError
-  | Promise<TokenIdentity | RollcallError>;
+  TokenIdentity | RollcallError | Promise<TokenIdentity | RollcallError>;
 
 /** Returns UNAUTHENTICATED if a token is no longer valid. The error is final. */
 export type TokenValidator = () => RollcallError | undefined;

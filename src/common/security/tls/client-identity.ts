@@ -113,7 +113,7 @@ export function distinguishedName(certificate: Buffer): string {
 
 function parseDerElements(bytes: Buffer): DerElement[] {
   const elements: DerElement[] = [];
-  for (let offset = 0; offset < bytes.length; ) {
+  for (let offset = 0; offset < bytes.length;) {
     const firstLengthByte = bytes[offset + 1]!;
     const lengthBytes = firstLengthByte < 0x80 ? 0 : firstLengthByte & 0x7f;
     const contentStart = offset + 2 + lengthBytes;

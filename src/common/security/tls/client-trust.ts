@@ -17,9 +17,6 @@ const SYSTEM_CA_FILES = [
 ];
 const SYSTEM_CA_DIRS = ['/etc/ssl/certs', '/etc/pki/tls/certs'];
 
-/** Node.js 20 lacks this function. */
-const { getCACertificates } = tls as { getCACertificates?(store: 'default' | 'system'): string[] };
-
 /** Creates a context that trusts only the CAs in `ca`, or without it those of Node.js. */
 export function createClientContext(
   options: Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>,
@@ -49,9 +46,9 @@ export function listSystemCas(env: NodeJS.ProcessEnv): string[] {
     ),
   ];
   const certificates = [
-    ...(getCACertificates?.('default') ?? tls.rootCertificates),
+    ...tls.getCACertificates('default'),
     // macOS and Windows do not keep their CAs in files.
-    ...(process.platform === 'linux' ? [] : (getCACertificates?.('system') ?? [])),
+    ...(process.platform === 'linux' ? [] : tls.getCACertificates('system')),
     ...paths.flatMap(
       (path) => readOptional(() => readFileSync(path, 'utf8'))?.match(CERTIFICATE_PATTERN) ?? [],
     ),

@@ -20,7 +20,6 @@ import {
   SERVICES_ROOT,
 } from '../../../common/codec/instance.js';
 import { readServiceNode } from '../../../common/codec/service-node.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { Fifo } from '../../../common/lib/collections/queue.js';
 import type { Steps } from '../../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE } from '../../../common/model/host-checks.js';
@@ -305,7 +304,7 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
     for (const { type, path, node } of serviceNodeChanges)
       this.#updateVersionPolicy(path, type === 'deleted' ? undefined : node);
     let hasChanged = serviceNodeChanges.length > 0;
-    for (const [service, serviceChanges] of groupBy(instanceNodeChanges, ({ path }) =>
+    for (const [service, serviceChanges] of Map.groupBy(instanceNodeChanges, ({ path }) =>
       lastPathSegment(parentPath(path)!),
     )) {
       const view = this.#getOrCreateView(service);

@@ -15,7 +15,7 @@ import type {
   ServiceState,
 } from '../../../common/catalog/catalog-reader.js';
 import { instancePath, SERVICES_ROOT, servicePath } from '../../../common/codec/instance.js';
-import { groupBy, memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { getMemoryBudgets } from '../../../common/lib/memory/process-memory.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
 import { formatEpochToken } from '../../../common/model/cluster-epoch.js';
@@ -82,7 +82,7 @@ type Services = CatalogState['services'];
 
 /** Service names by their lower-case form. */
 const namesByLowerCase = memoizeWeak((services: Services) =>
-  groupBy(services.keys(), (name) => name.toLowerCase()),
+  Map.groupBy(services.keys(), (name) => name.toLowerCase()),
 );
 
 export class CatalogCache implements CatalogReader<Principal> {

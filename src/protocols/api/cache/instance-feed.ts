@@ -10,7 +10,7 @@ import {
   type InstanceUpdate,
 } from '../../../common/catalog/instance-cursor.js';
 import { estimateListBytes, estimateOutdatedBytes } from '../../../common/catalog/instance-size.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { overloadedError } from '../../../common/model/errors.js';
 import type { Instance } from '../../../common/model/instance.js';
 import type { ViewSubscription } from './materializer.js';

@@ -4,7 +4,7 @@
  */
 import type { ServiceState } from '../../../common/catalog/catalog-reader.js';
 import { instancePath, servicePath } from '../../../common/codec/instance.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import type { Instance } from '../../../common/model/instance.js';
 import { qualifyPath, resolveNamespaceRoot } from '../../../common/model/namespace.js';

@@ -209,7 +209,7 @@ async function tryUpdate(client: LocalClient, { deps }: CallContext, update: Rel
 
 async function readInstances(client: LocalClient, service: string) {
   const instances: Instance[] = [];
-  for (let after: CreationOrder | undefined, more = true; more; ) {
+  for (let after: CreationOrder | undefined, more = true; more;) {
     const read = await client.read({ type: 'instances', service, after, limit: 0 });
     const { nodes = [], ...page } = expectQueryResult(read, 'nodes');
     for (const instance of applyFilter(decodeInstances(nodes), LOCAL_ONLY.filter))
@@ -218,7 +218,7 @@ async function readInstances(client: LocalClient, service: string) {
     more = page.more && after !== undefined;
   }
   const suspects: RememberedSuspect[] = [];
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const after = suspects.at(-1)?.instance.id ?? '';
     const read = await client.read({ type: 'suspects', service, after, limit: 0 });
     const page = expectQueryResult(read, 'suspects');

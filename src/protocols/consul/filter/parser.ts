@@ -20,8 +20,7 @@ export interface Comparison {
 }
 
 export type Expression =
-  | Comparison
-  | { readonly type: 'and' | 'or' | 'not'; readonly operands: readonly Expression[] };
+  Comparison | { readonly type: 'and' | 'or' | 'not'; readonly operands: readonly Expression[] };
 
 const SPACE = /[ \t\r\n]*/y;
 const IDENTIFIER = /[a-zA-Z]\w*/y;

@@ -101,7 +101,7 @@ export async function deletePrefix(context: KvContext, key: Key): Promise<void> 
   };
   // The prefix may gain a key from an earlier write that is not committed yet.
   await waitForBarrier(context.deps.withClient, context.signal);
-  for (let hasMore = true; hasMore; )
+  for (let hasMore = true; hasMore;)
     hasMore = await context.lease.retryWhileFull(() => retryConflicts(deleteBatch));
 }
 

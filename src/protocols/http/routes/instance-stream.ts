@@ -11,7 +11,7 @@ import type {
   SnapshotUpdate,
 } from '../../../common/catalog/instance-cursor.js';
 import { truncateOutput } from '../../../common/health/check-output.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { isRollcallError } from '../../../common/model/errors.js';
 import type { Instance, InstanceFilter } from '../../../common/model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX, USER_AGENT_BYTES_MAX } from '../../../common/model/limits.js';

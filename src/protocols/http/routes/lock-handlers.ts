@@ -79,7 +79,7 @@ async function describeLock(path: string, localClient: LocalClient): Promise<obj
 /** Reads all pages of a node's children, because the oldest one may be on any page. */
 async function listAllChildren(path: string, localClient: LocalClient): Promise<TreeNode[]> {
   const children: TreeNode[] = [];
-  for (let pageCursor = ''; ; ) {
+  for (let pageCursor = ''; ;) {
     const message = fromJson('ListRequest', { path, after: pageCursor, withData: true });
     const { nodes = [], nextAfter } = await localClient.run(TREE_OPERATIONS.List, message);
     children.push(

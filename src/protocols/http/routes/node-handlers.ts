@@ -138,7 +138,7 @@ async function create(
 ): Promise<Outgoing<wire.Stat>> {
   const { path, data, auditInfo, createParents } = writeOptions;
   let missingAncestors = createParents ? await findMissingAncestors(path, localClient) : [];
-  for (let conflicts = 0; ; ) {
+  for (let conflicts = 0; ;) {
     const operations = [
       ...missingAncestors.map((ancestor) => ({ create: { path: ancestor } })),
       { create: { path, data } },

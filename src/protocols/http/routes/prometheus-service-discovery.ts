@@ -12,7 +12,7 @@ import {
 import { getUrlParts } from '../../../common/catalog/url-parts.js';
 import { getVersionPolicy } from '../../../common/catalog/version-policy.js';
 import { validateAddress } from '../../../common/codec/instance-address.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import { hasPort, type Instance } from '../../../common/model/instance.js';
 import type { VersionPolicy } from '../../../common/model/split.js';

@@ -46,7 +46,7 @@ export function parsePathParams(c: Request, request: keyof Messages & string): R
  * ignoring it would silently change the request.
  */
 export function parseQuery(c: Request, parameters: Parameters): RequestParams {
-  const entries = Object.entries(c.req.queries()).map(([name, values]) => {
+  const entries = Object.entries(c.req.queries()).map(([name, values = []]) => {
     const schema = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
     if (schema === undefined) {
       const knownNames = Object.keys(parameters).join(', ') || 'none';

@@ -39,7 +39,7 @@ export async function listBlocks(
   service: string,
 ): Promise<ServicePageView['blocks']> {
   const blocks: ServicePageView['blocks'][number][] = [];
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const page = await source.read({ type: 'overrides', service, after, limit: 0 }, 'overrides');
     for (const { id, override } of page.overrides)
       if (override.action === 'block') blocks.push({ id, override });

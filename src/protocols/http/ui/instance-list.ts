@@ -1,7 +1,6 @@
 /** Filters, groups and pages the instances of a service. Counts cover all pages. */
 
 import { matchesInstance } from '../../../common/catalog/instance-search.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { getHostName, toHostKey } from '../../../common/model/hosts.js';
 import { getDisplayState, type Instance, isHealthy } from '../../../common/model/instance.js';
 import type { InstanceGroup, ListPage } from '../../../common/model/ui-views.js';
@@ -30,7 +29,7 @@ export function listInstances(instances: readonly Instance[], query: Query): Ins
   const getter = parseChoice(GROUP_NAME_GETTERS, query.group);
   const getGroupName = getter ?? (() => '');
   const isMatch = createFilter(query);
-  const allGroups = [...groupBy(instances, getGroupName)]
+  const allGroups = [...Map.groupBy(instances, getGroupName)]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, all]) => ({
       name,

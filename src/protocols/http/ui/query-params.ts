@@ -3,7 +3,7 @@ import { invalidArgument } from '../../../common/model/errors.js';
 import type { ListPage } from '../../../common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 
-export type Query = Readonly<Record<string, string>>;
+export type Query = Readonly<Record<string, string | undefined>>;
 
 /** Parses a non-negative integer parameter. Returns 0 if it is absent. */
 export function parseCount(text = '0'): number {

@@ -2,7 +2,7 @@
 
 import type { Context, Hono } from 'hono';
 import { quotaKey } from '../../../common/admission/fair-share.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { isRollcallError, RollcallError } from '../../../common/model/errors.js';
 import type { HttpClient, HttpEnv } from '../auth.js';
 import { sendJson } from '../response-writer.js';

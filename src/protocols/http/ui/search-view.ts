@@ -6,7 +6,6 @@ import {
   matchesInstance,
   matchesInstanceExactly,
 } from '../../../common/catalog/instance-search.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
 import type { Departure } from '../../../common/model/audit-records.js';
 import { getHostName, type Host } from '../../../common/model/hosts.js';
@@ -131,7 +130,7 @@ function toFoundInstanceRow(instance: Instance): FoundInstanceRow {
 async function searchDepartures(source: ViewDataSource, text: string): Promise<Departure[]> {
   const result = await source.readIfAllowed({ type: 'findDepartures', find: text }, 'departures');
   const { services } = await source.getCatalog();
-  const matches = [...groupBy(result?.departures ?? [], ({ service }) => service)].flatMap(
+  const matches = [...Map.groupBy(result?.departures ?? [], ({ service }) => service)].flatMap(
     ([service, departures]) => {
       const skippedIds = new Set(services.get(service)?.map(({ id }) => id));
       return departures.filter(({ id }) => !skippedIds.has(id) && skippedIds.add(id));

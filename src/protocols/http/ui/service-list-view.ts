@@ -31,7 +31,7 @@ import { describeSplitSummary } from './split-view.js';
 /** Returns a row for every service, sorted by name. */
 export async function listAllServices(source: ViewDataSource): Promise<ServiceRow[]> {
   const rows: ServiceRow[] = [];
-  for (let pageCursor = ''; ; ) {
+  for (let pageCursor = ''; ;) {
     const page = await source.read({ type: 'services', after: pageCursor, limit: 0 }, 'services');
     for (const service of page.services) rows.push(toServiceRow(service));
     pageCursor = page.services.at(-1)?.name ?? '';

@@ -4,7 +4,6 @@
  * that its label names.
  */
 
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
 import { NO_SESSION } from '../../../common/model/id-types.js';
 import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
@@ -161,7 +160,7 @@ function sumRates(
   rates: readonly CallerRate[],
   toLink: (rate: CallerRate) => Link,
 ): DependencyRow[] {
-  return [...groupBy(rates, (rate) => JSON.stringify(toLink(rate))).values()]
+  return [...Map.groupBy(rates, (rate) => JSON.stringify(toLink(rate))).values()]
     .map((group) => {
       const windowMs = group.reduce((longest, rate) => Math.max(longest, rate.windowMs), 0);
       const average = (field: 'perSecond' | 'failuresPerSecond') =>

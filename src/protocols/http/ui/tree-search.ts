@@ -71,7 +71,7 @@ async function* readPages(source: ViewDataSource, { path, after, withData }: Sca
   for await (const root of listSearchRoots(source, path)) {
     const isResumed = after !== '' && isWithin(after, root);
     if (!isResumed && comparePaths(root, after) < 0) continue;
-    for (let cursor = isResumed ? after : ''; ; ) {
+    for (let cursor = isResumed ? after : ''; ;) {
       const request = { type: 'subtree', path: root, after: cursor, limit: 0, withData } as const;
       const { nodes = [], more = false } = (await source.readIfAllowed(request, 'nodes')) ?? {};
       yield nodes;
@@ -86,7 +86,7 @@ async function* listSearchRoots(source: ViewDataSource, path: string): AsyncGene
   const grantedPaths = listGrantedPaths(source, path);
   if (grantedPaths.length > 0) return yield* grantedPaths;
   if (path !== ROOT) return yield path;
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const request = { type: 'list', path, after, limit: 0, withData: false } as const;
     const { nodes = [], more = false } = (await source.readIfAllowed(request, 'nodes')) ?? {};
     yield* nodes.map((node) => node.path).filter((topPath) => !isInServicesTree(topPath));

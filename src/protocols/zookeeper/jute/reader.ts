@@ -49,8 +49,7 @@ export class JuteReader {
   long(): number {
     const high = this.int();
     const value = high * TWO_32 + (this.int() >>> 0);
-    if (value > Number.MAX_SAFE_INTEGER) return Number.MAX_SAFE_INTEGER;
-    return value < Number.MIN_SAFE_INTEGER ? Number.MIN_SAFE_INTEGER : value;
+    return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
   }
 
   flag(): boolean {

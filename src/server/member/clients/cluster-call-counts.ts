@@ -4,7 +4,7 @@
  * can compute the total locally.
  */
 import type { CallWindow } from '../../../common/catalog/service-health.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import type { CallCount } from '../../../common/model/peer-messages.js';
 import { CALL_COUNTS_SHARED_MAX } from '../limits.js';

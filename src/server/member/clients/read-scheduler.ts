@@ -193,7 +193,7 @@ export class ReadScheduler {
   run(activeConnections: Iterable<ClientConnection>): void {
     if (this.#pending.size === 0 && this.#awaitingApply.length === 0 && this.#ready.isEmpty) return;
     const appliedIndex = this.#deps.state.tree.revision;
-    for (let slot = this.#awaitingApply.take(appliedIndex); slot !== undefined; ) {
+    for (let slot = this.#awaitingApply.take(appliedIndex); slot !== undefined;) {
       this.#markReady(slot);
       slot = this.#awaitingApply.take(appliedIndex);
     }

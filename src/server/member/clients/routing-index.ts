@@ -17,7 +17,7 @@ import {
   servicePath,
 } from '../../../common/codec/instance.js';
 import { readServiceNode } from '../../../common/codec/service-node.js';
-import { memoizeWeak } from '../../../common/lib/collections/group-by.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import type { TreeEvent } from '../../../common/model/event.js';
 import type { Instance, InstanceFilter } from '../../../common/model/instance.js';

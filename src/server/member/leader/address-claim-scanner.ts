@@ -35,7 +35,7 @@ export class AddressClaimScanner {
 
   /** Called once per session tick. */
   tick(): void {
-    for (let visits = 0; visits < VISITS_PER_TICK && this.#queued.size > 0; ) {
+    for (let visits = 0; visits < VISITS_PER_TICK && this.#queued.size > 0;) {
       this.#scan ??= this.#scanQueued();
       const step = this.#scan.next();
       if (step.done === true) this.#scan = undefined;

@@ -24,7 +24,6 @@ import { isCapacity } from '../../../common/catalog/routing.js';
 import { getPool, type VersionedInstance } from '../../../common/catalog/version-policy.js';
 import { getFailoverPolicy, getSuspectTimeoutMs } from '../../../common/codec/balancing-fields.js';
 import { decodeServiceNode } from '../../../common/codec/service-node.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import type { UpdateSuspect } from '../../../common/model/command.js';
 import type { TreeEvent } from '../../../common/model/event.js';
 import { NO_SESSION, type SessionId } from '../../../common/model/id-types.js';
@@ -419,7 +418,7 @@ export class SuspectMonitor {
       if (shouldRelease) timer.hold = undefined;
       else heldTimers.push([path, timer]);
     }
-    const heldTimersByReason = groupBy(heldTimers, ([, { hold }]) => hold!.reason);
+    const heldTimersByReason = Map.groupBy(heldTimers, ([, { hold }]) => hold!.reason);
     const partitionHolds = heldTimersByReason.get('cut') ?? [];
     if (partitionHolds.length > 0 && service.versions !== undefined) {
       const { servedForService } = this.#predictServed(service, this.#isSilent);

@@ -14,7 +14,7 @@ const PAGE_OPTIONS = { limit: PAGE_NODES_MAX, bytesMax: PAGE_BYTES_MAX, withData
 export function* findLargestNodes(tree: () => Tree, count: number): Steps<LargestNodes> {
   const byBytes: LargeNode[] = [];
   const byChildren: LargeNode[] = [];
-  for (let pageCursor: string | undefined; ; ) {
+  for (let pageCursor: string | undefined; ;) {
     const { nodes, more } = tree().subtree('/', { ...PAGE_OPTIONS, after: pageCursor });
     for (const { path, stat } of nodes) {
       const node = { path, bytes: stat.dataLength, children: stat.childCount };

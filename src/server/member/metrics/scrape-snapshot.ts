@@ -317,7 +317,7 @@ function* countInSteps(service: string, counts: InstanceCounts): Steps {
 
 /** Yields the service nodes. It reads them in pages, so the tree may change meanwhile. */
 function* listServices(tree: () => Tree): Iterable<TreeNode> {
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page: NodePage | undefined = tree().children(SERVICES_ROOT, { ...PAGE_OPTIONS, after });
     for (const service of page?.nodes ?? [])
       if (lastPathSegment(service.path) !== HOSTS_SERVICE) yield service;

@@ -205,21 +205,7 @@ export class OriginQueue {
       minVersionForCommand(sender.kind) <= version,
       'the command must be readable at the current cluster version',
     );
-    // A spread here would cost a tenth of a leader's time on Node.js 20, which creates a new hidden
-    // class for every object literal that adds fields after a leading spread.
-    const { kind, session, epoch, seq, ackedSeq, identities, namespace, hidesSuspects } = sender;
-    const envelope = {
-      kind,
-      origin,
-      session,
-      epoch,
-      seq,
-      ackedSeq,
-      identities,
-      namespace,
-      hidesSuspects,
-    } satisfies Record<keyof Envelope, unknown>;
-    encodeCommand(envelope, body, this.#builder.writer, version);
+    encodeCommand({ ...sender, origin }, body, this.#builder.writer, version);
     this.#builder.endEntry();
     this.#slots.push(slot);
     if (slot.deadlineMs < this.#earliestDeadlineMs) this.#earliestDeadlineMs = slot.deadlineMs;

@@ -5,7 +5,6 @@
  * there at its latest report (`checkScope`).
  */
 import { decodeLocation, isInstancePath, servicePath } from '../../../common/codec/instance.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import type { TreeEvent } from '../../../common/model/event.js';
 import type { CheckStatus } from '../../../common/model/health-check.js';
 import {
@@ -37,7 +36,7 @@ export function annotateHostChecks(context: ApplyContext): void {
   if (events.length === 0) return;
   state.hostIndex.onEvents(context.events);
   for (const { path } of events) if (isHostEntryPath(path)) annotateScope(path, context);
-  for (const [root, group] of groupBy(events, ({ path }) => extractNamespaceRoot(path))) {
+  for (const [root, group] of Map.groupBy(events, ({ path }) => extractNamespaceRoot(path))) {
     const checksByHost = new Map<string | undefined, readonly ScopedCheck[]>();
     for (const path of listAffected(state, root, group)) {
       const node = state.nodes.get(path);

@@ -11,7 +11,6 @@
 import { isCurrentPrimary } from '../../../common/catalog/roles.js';
 import { decodeInstance, decodeSpec, isInstancePath } from '../../../common/codec/instance.js';
 import { mayHavePrimaryTag } from '../../../common/codec/primary-tag.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { FORMER_PRIMARIES_VERSION } from '../../../common/model/cluster-version.js';
 import type { Cause, TreeEvent } from '../../../common/model/event.js';
 import { hasNoResponse } from '../../../common/model/health-check.js';
@@ -42,7 +41,7 @@ export function updatePrimaries(context: ApplyContext): void {
         mayHavePrimaryTag(data) ||
         hadClaim(path, context)),
   );
-  for (const [service, changes] of groupBy(claims, ({ path }) => parentPath(path)!)) {
+  for (const [service, changes] of Map.groupBy(claims, ({ path }) => parentPath(path)!)) {
     const nodes = [...new Set(changes.flatMap(({ path }) => state.nodes.get(path) ?? []))];
     const changedHolder = findChangedHolder(changes, nodes, context);
     const gainers = nodes.filter((node) => recordClaim(node, context) === 'gained');

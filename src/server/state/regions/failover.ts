@@ -4,7 +4,6 @@ import {
   type RegionSelection,
   selectRegion,
 } from '../../../common/catalog/region-selection.js';
-import { groupBy } from '../../../common/lib/collections/group-by.js';
 import { lastPathSegment } from '../../../common/model/path.js';
 import { getCopyRegion } from '../../../common/model/regions.js';
 import type { ApplyContext } from '../apply-context.js';
@@ -26,7 +25,7 @@ export function findFailover(
   const policy = readRegionPolicy(state, service);
   if (policy === undefined) return undefined;
   const counts = state.services.getCounts(service);
-  const excludedByKey = groupBy(new Set(excluded), ({ path }) => counts.getGroupKey(path));
+  const excludedByKey = Map.groupBy(new Set(excluded), ({ path }) => counts.getGroupKey(path));
   const groups = counts.listGroups().flatMap((group) => {
     const multiplicity = group.multiplicity - (excludedByKey.get(group.key)?.length ?? 0);
     return multiplicity > 0 ? { ...group, multiplicity } : [];

@@ -102,12 +102,12 @@ export class Differ {
       return candidateDifference !== undefined;
     };
     for (let size = steps.length >> 1; size >= 1; size >>= 1) {
-      for (let stepIndex = 0; stepIndex < best.steps.length; ) {
+      for (let stepIndex = 0; stepIndex < best.steps.length;) {
         if (!(await tryCandidate(best.steps.toSpliced(stepIndex, size)))) stepIndex += size;
       }
     }
     for (let stepIndex = 0; stepIndex < best.steps.length; stepIndex++) {
-      for (let i = 0; i < shrinkableRequestCount(best.steps[stepIndex]); ) {
+      for (let i = 0; i < shrinkableRequestCount(best.steps[stepIndex]);) {
         if (!(await tryCandidate(withoutRequest(best.steps, stepIndex, i)))) i++;
       }
     }

@@ -98,7 +98,7 @@ const formatGaps = (gaps: readonly number[]) => gaps.map((gap) => formatSeconds(
 
 async function listAll(client: ReturnType<typeof connect>): Promise<string[]> {
   const paths: string[] = [];
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page = await client.list('/load', { after });
     paths.push(...page.nodes.map(({ path }) => path));
     after = page.next;

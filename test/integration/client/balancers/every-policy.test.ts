@@ -2,7 +2,7 @@
  * Properties of every load balancing policy: degenerate lists have defined behavior, no eligible
  * instance is starved, shares follow the weights, and any sequence of list changes is handled.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { PolicyName } from '../../../../src/client/api/balancing.js';
 import { createPolicy, isPolicyName } from '../../../../src/client/balancers/policies.js';
@@ -59,7 +59,7 @@ describe.each(names)('%s', (name) => {
     expect(getPickedId(createPicker(name, weightedPicks({ a: 0 })).pick({ key: 'k' }))).toBe('a');
   });
 
-  test('always picks an eligible instance, even with invalid weights or duplicate IDs', () => {
+  test('always picks an eligible instance, even with invalid weights or duplicate IDs', async () => {
     const property = fc.property(
       lists,
       fc.array(requests, { maxLength: 20 }),
@@ -76,10 +76,10 @@ describe.each(names)('%s', (name) => {
         }
       },
     );
-    fc.assert(property, { numRuns: 100 });
+    await fc.assert(property, { numRuns: 100 });
   });
 
-  test('picks only from the latest list after any sequence of list changes', () => {
+  test('picks only from the latest list after any sequence of list changes', async () => {
     const steps = fc.array(fc.tuple(lists, fc.array(requests, { maxLength: 6 })), { maxLength: 8 });
     const property = fc.property(steps, (sequence) => {
       const pickLists = new PickLists();
@@ -97,7 +97,7 @@ describe.each(names)('%s', (name) => {
         for (const { load } of picks) load.active = Math.max(0, load.active - 1);
       }
     });
-    fc.assert(property, { numRuns: 100 });
+    await fc.assert(property, { numRuns: 100 });
   });
 
   test('skips excluded instances, and picks nothing when all are excluded', () => {

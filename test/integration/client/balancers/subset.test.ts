@@ -2,7 +2,7 @@
  * Tests subsetting, where each client calls only a few of a service's instances: how evenly clients
  * spread over servers, how little a list change moves, and how unhealthy instances are replaced.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type Candidate,
@@ -123,8 +123,8 @@ describe('subset stability', () => {
     unhealthyIndexes: fc.uniqueArray(fc.nat(79), { maxLength: 5 }),
   });
 
-  test('removing an instance replaces at most one entry of a subset, even if a few instances are unhealthy', () => {
-    fc.assert(
+  test('removing an instance replaces at most one entry of a subset, even if a few instances are unhealthy', async () => {
+    await fc.assert(
       fc.property(
         caseArbitrary,
         ({ count, subset, caller, at: removedIndex, unhealthyIndexes }) => {

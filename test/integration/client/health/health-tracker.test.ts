@@ -2,7 +2,7 @@
  * Tests the client's health tracker for one service: how call results, instance list updates and
  * time decide which instances are usable.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { getMaxEjected } from '../../../../src/client/health/outlier-detection.js';
 import { asRevision } from '../../../../src/common/model/id-types.js';
@@ -323,9 +323,9 @@ const actionArbitrary = fc.record({
   listed: fc.array(fc.boolean(), { minLength: 12, maxLength: 12 }),
 });
 
-test('under random operations, ejections never exceed maxPercent and due work is done on time', () => {
+test('under random operations, ejections never exceed maxPercent and due work is done on time', async () => {
   const percents = fc.constantFrom(0, 10, 30, 100);
-  fc.assert(
+  await fc.assert(
     fc.property(percents, fc.array(actionArbitrary, { maxLength: 80 }), (maxPercent, actions) => {
       let list = makeInstances(12);
       const { health, healthChanges } = createHealthTracker(

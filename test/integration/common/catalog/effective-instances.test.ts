@@ -3,7 +3,7 @@
  * which weights: applying them yields the correct list, and few are needed.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   changesBetween,
@@ -134,10 +134,10 @@ const step = fc.record({
   slowReads: fc.nat(3).map((n) => n === 0),
 });
 
-test('slow, fast and filtered subscribers all end up with the routed instance list, and traffic shares within 2% of the target', () => {
+test('slow, fast and filtered subscribers all end up with the routed instance list, and traffic shares within 2% of the target', async () => {
   const filters = fc.constantFrom(undefined, { zone: 'a' });
   const steps = fc.array(step, { maxLength: 60, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(filters, steps, (filter, stepList) => {
       const service = createService(3, 2, 5);
       const [slow, fast] = [new Client(service, filter), new Client(service, filter)];

@@ -4,7 +4,7 @@
  * SDK, and `rollcall watch --exec`. A slow reader receives fewer events but ends in the same state.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { toInstanceEvents } from '../../../../src/client/discovery/catalog-operations.js';
 import type { InstanceEvent } from '../../../../src/client/index.js';
@@ -197,7 +197,7 @@ it.each(FILTERS)(
   'gRPC subscribers, the SDK and `watch --exec` see the same instance events with the filter %j',
   async (filter) => {
     await fc.assert(
-      fc.asyncProperty(scenarioArbitrary, async (steps) => {
+      fc.property(scenarioArbitrary, async (steps) => {
         const service = new ServiceFixture();
         const { revision } = service.driver.tree;
         const sdk = new SdkWatcher(filter, revision);
@@ -249,7 +249,7 @@ async function collectExecEvents(revision: number, batches: readonly EventBatch[
 
 it('a subscriber that resumes from a revision receives exactly the events after that revision', async () => {
   await fc.assert(
-    fc.asyncProperty(scenarioArbitrary, fc.nat(25), async (steps, resumeAfterStep) => {
+    fc.property(scenarioArbitrary, fc.nat(25), async (steps, resumeAfterStep) => {
       const service = new ServiceFixture();
       const sdk = new SdkWatcher(undefined, service.driver.tree.revision);
       let knownInstances = sdk.view.instances;

@@ -290,7 +290,7 @@ function simulateStep(rollout: Rollout, failureRates: FailureRates, draw: Random
   const oldPerNew = (100 - weight) / weight;
   let requestLimit = Math.max(500, Math.ceil(STEP_INTERVAL_MS * newPerMs));
   let [requestCount, newFailures, oldFailures] = [0, 0, 0];
-  for (let oldFailsAt = requestsUntilFailure(failureRates.old, draw); ; ) {
+  for (let oldFailsAt = requestsUntilFailure(failureRates.old, draw); ;) {
     const nextFailureAt = requestCount + requestsUntilFailure(failureRates.new, draw);
     requestCount = Math.min(nextFailureAt, requestLimit);
     if (nextFailureAt <= requestLimit) newFailures++;

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
@@ -76,7 +76,7 @@ describe('raw bytes sent to the gRPC port', () => {
   });
 
   it('random bytes after the HTTP/2 preface do not affect the member', async () => {
-    const samples = fc.sample(fc.uint8Array({ minLength: 9, maxLength: 400 }), 40);
+    const samples = await fc.sample(fc.uint8Array({ minLength: 9, maxLength: 400 }), 40);
     for (const bytes of samples) {
       const socket = await openSocket();
       socket.write(PREFACE);

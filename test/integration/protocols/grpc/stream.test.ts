@@ -251,7 +251,7 @@ describe('a session stream', () => {
     });
     let nodes = 0;
     let parts = 0;
-    for (let isComplete = false; !isComplete; ) {
+    for (let isComplete = false; !isComplete;) {
       const item = await stream.items.next((message) => message.watch !== undefined);
       const snapshot = item.watch!.response!.snapshot!;
       nodes += snapshot.nodes.length;

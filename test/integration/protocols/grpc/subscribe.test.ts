@@ -132,7 +132,7 @@ describe.each([1, 0])(
       slow.resume();
       const view = new SubscriberView();
       const messages: SubscribeResponse[] = [];
-      for (let revision = 0; revision < last.revision; ) {
+      for (let revision = 0; revision < last.revision;) {
         const message = await slow.next(
           (candidate) => candidate.changes !== undefined || !!candidate.snapshot,
         );
@@ -180,7 +180,7 @@ describe('a service of 20 000 instances', () => {
     await registerMany(stream, service);
     const pages: number[] = [];
     const ids = new Set<string>();
-    for (let after = ''; pages.length === 0 || after !== ''; ) {
+    for (let after = ''; pages.length === 0 || after !== '';) {
       const page = await harness.call(Catalog.Instances, { service, after });
       for (const { id } of page.instances) ids.add(id);
       pages.push(page.instances.length);

@@ -4,7 +4,7 @@
  */
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { Ajv2020 } from 'ajv/dist/2020.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ERROR_CODES } from '../../../../src/common/model/errors.js';
 import { scaled } from '../../../support/fault-injection/drill.js';
@@ -265,7 +265,7 @@ test('random requests get responses that match the OpenAPI document, and the mem
   );
   succeededOperations.clear();
   const numRuns = scaled(1_000, 50_000);
-  const property = fc.asyncProperty(arbitraryRequest(), check);
+  const property = fc.property(arbitraryRequest(), check);
   const { seed = 0 } = fc.readConfigureGlobal();
   const minOperations = listOperations().length * 0.7;
   // Many operations succeed only on an instance that an earlier request has registered, so the

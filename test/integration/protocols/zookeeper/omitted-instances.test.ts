@@ -3,7 +3,7 @@
  * see them leave and return, and that requests by path still reach them.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, Registration } from '../../../../src/client/index.js';
 import { toNamespaceRoot } from '../../../../src/common/model/namespace.js';
@@ -405,7 +405,7 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
   async function followEvents(zkClient: ZooKeeperWireClient, parent: string, cached: Set<string>) {
     const unread: string[] = [];
     let hadGap = false;
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const id = unread.shift();
       const { code, events } = await send(zkClient, id ? get(`${parent}/${id}`) : undefined);
       for (const [type, path] of events.map((event) => event.split(' '))) {
@@ -451,7 +451,7 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
       }
       await Promise.all([...registrations.values()].map((registration) => registration.close()));
     };
-    await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 25 }), property), {
+    await fc.assert(fc.property(fc.array(step, { minLength: 10, maxLength: 25 }), property), {
       numRuns: 20,
     });
   }, 120_000);

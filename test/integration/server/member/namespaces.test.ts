@@ -2,7 +2,7 @@
  * Tests namespace isolation on a member: each client sees what it would see alone in the cluster,
  * and nothing reveals that other namespaces exist.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../../src/common/model/access.js';
 import type { CommandBody } from '../../../../src/common/model/command.js';
@@ -117,9 +117,9 @@ function runAlone(steps: readonly Step[], clientIndex: number): unknown {
 }
 
 describe('a client in a namespace', () => {
-  it('a client sees exactly what it would see alone, whatever clients in other namespaces do', () => {
+  it('a client sees exactly what it would see alone, whatever clients in other namespaces do', async () => {
     const step = fc.record({ who: fc.nat(2), act: clientActionArbitrary });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 50, maxLength: 150 }), (steps) => {
         expect(runTogether(steps)).toEqual(
           NAMESPACES.map((_, clientIndex) => runAlone(steps, clientIndex)),

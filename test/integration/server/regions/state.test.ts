@@ -1,6 +1,6 @@
 /** Regions in the state machine. The driver checks `state/region-invariants.ts` after every entry. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { CommandBody } from '../../../../src/common/model/command.js';
 import { asTerm } from '../../../../src/common/model/id-types.js';
@@ -173,9 +173,9 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-test('any history keeps the invariants, and a member that loads a checkpoint reaches the same state', () => {
+test('any history keeps the invariants, and a member that loads a checkpoint reaches the same state', async () => {
   const steps = fc.array(step, { minLength: 10, maxLength: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, steps, (before, after) => {
       const digests = [false, true].map((loadsCheckpoint) => {
         const driver = RegionDriver.create();

@@ -2,7 +2,7 @@
  * Tests that an actor cannot evict other actors' audit entries, or security-relevant entries, by
  * repeating a harmless action many times.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { AuditRow } from '../../../../src/common/codec/checkpoint-row.js';
 import type { AuditAction } from '../../../../src/common/model/audit-records.js';
@@ -77,7 +77,7 @@ it('the audit log reserves 3000 entries for access and membership changes, share
   ]);
 });
 
-it('an audit log loaded from its rows evicts the same entries as the original', () => {
+it('an audit log loaded from its rows evicts the same entries as the original', async () => {
   const actions: readonly AuditAction[] = ['drain', 'access', 'settings'];
   const actionRuns = fc.array(
     fc.record({
@@ -88,7 +88,7 @@ it('an audit log loaded from its rows evicts the same entries as the original', 
     }),
     { minLength: 12, maxLength: 24 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(actionRuns, actionRuns, (before, after) => {
       const original = new AuditFixture();
       for (const { who, action, times, root } of before) original.record(who, action, times, root);

@@ -18,7 +18,7 @@ test('evicted departures are freed long before the table has turned over', async
     tracker.flush();
     return new WeakRef(details);
   });
-  for (const rows = driver.tree.takeDirty(); rows.next(1_000); );
+  for (const rows = driver.tree.takeDirty(); rows.next(1_000););
   driver.tree.takeDirty();
   await setImmediate();
   collectGarbage();

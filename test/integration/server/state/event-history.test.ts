@@ -2,7 +2,7 @@
  * Tests the event history: it is complete above the compact revision, bounded in size, and never
  * omits events silently (guarantees, section 7).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { TreeEvent } from '../../../../src/common/model/event.js';
 import { asRevision } from '../../../../src/common/model/id-types.js';
@@ -90,8 +90,8 @@ describe('event history', () => {
     expect(driver.tree.compactRevision).toBe(1);
   });
 
-  it('the event history replays exactly the events that applying the entries emitted', () => {
-    fc.assert(
+  it('the event history replays exactly the events that applying the entries emitted', async () => {
+    await fc.assert(
       fc.property(anyWideScript, (script) => {
         const driver = new Driver();
         driver.checksInvariants = false;

@@ -1,5 +1,5 @@
 /** Tests that the checks of a host reach exactly its instances, whenever a member has restarted. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Row } from '../../../../src/common/codec/checkpoint-row.js';
 import { hasCriticalHostCheck, isHostEntry } from '../../../../src/common/model/host-checks.js';
@@ -80,7 +80,7 @@ function expectHostChecks(driver: HostDriver): void {
     expect(hasCriticalHostCheck(instance)).toBe(failed.includes(toKey(instance)));
 }
 
-test('a member that restarts after every entry has the state of one that never does', () => {
+test('a member that restarts after every entry has the state of one that never does', async () => {
   const steps = fc.array(fc.tuple(command, fc.nat(5)), { minLength: 25, maxLength: 40 });
   const property = fc.property(steps, (commands) => {
     const drivers = [new HostDriver(), new HostDriver()] as const;
@@ -107,7 +107,7 @@ test('a member that restarts after every entry has the state of one that never d
       expectHostChecks(drivers[0]);
     }
   });
-  fc.assert(property, { numRuns: 15 });
+  await fc.assert(property, { numRuns: 15 });
 });
 
 test("a member's failing probe of a host covers no new service, and none under a new host name", () => {

@@ -1,6 +1,6 @@
 /** Tests which host an instance belongs to, and the records and drains of hosts. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeInstance } from '../../../../src/common/codec/instance.js';
 import type { CommandBody } from '../../../../src/common/model/command.js';
@@ -388,7 +388,7 @@ describe('the drain of a host', () => {
     expect(driver.locate('web/a', 'db/b')).toEqual([`${X}:DRAINING`, 'two:UP']);
   });
 
-  it('is not ended or evaded by any sequence of agents that may not register the service', () => {
+  it('is not ended or evaded by any sequence of agents that may not register the service', async () => {
     const action = fc.record({
       kind: fc.constantFrom('start', 'move', 'expire'),
       host: fc.constantFrom('one', 'two', X),
@@ -416,7 +416,7 @@ describe('the drain of a host', () => {
       driver.run(undrainHost('one'));
       expect(driver.instance('web/a').state).toBe('UP');
     });
-    fc.assert(property, { numRuns: 60 });
+    await fc.assert(property, { numRuns: 60 });
   });
 
   it('of a dead host does not cover the machine that has taken its address', () => {
@@ -516,7 +516,7 @@ it('once the index is built, an operation on a host decodes few instances of oth
   for (const operation of operations) expect(countParses(operation)).toBeLessThan(20);
 });
 
-it('a member that loads a checkpoint at any point emits the same events and has the same state', () => {
+it('a member that loads a checkpoint at any point emits the same events and has the same state', async () => {
   const address = fc.constantFrom(X, Y, 'one');
   const host = fc.constantFrom('one', 'ONE', 'two', X);
   const name = fc.constantFrom('web/a', 'web/b', 'db/a');
@@ -551,7 +551,7 @@ it('a member that loads a checkpoint at any point emits the same events and has 
     });
     expect(second).toEqual(first);
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });
 
 describe('the problems of an agent', () => {

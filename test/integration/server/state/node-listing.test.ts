@@ -2,7 +2,7 @@
  * Tests paginated listings: pages are bounded, complete and ordered, even when the node at which
  * the previous page ended has been deleted.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { CreationOrder } from '../../../../src/common/model/node.js';
 import { comparePaths } from '../../../../src/common/model/path.js';
@@ -124,15 +124,15 @@ describe('listing a subtree', () => {
     }
   });
 
-  it('subtree pages of any size add up to the complete subtree', () => {
+  it('subtree pages of any size add up to the complete subtree', async () => {
     const driver = createTree(PATHS);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 10 }),
         fc.integer({ min: 1, max: 60 }),
         (limit, bytesMax) => {
           const collected: string[] = [];
-          for (let more = true; more; ) {
+          for (let more = true; more;) {
             const after = collected.at(-1);
             const limits = { limit, bytesMax };
             const page = driver.tree.subtree(

@@ -1,5 +1,5 @@
 /** Runs generated operations through the state machine, and checks the primary against the rules. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { checkTree } from '../../../support/state/invariants.js';
 import { reload } from '../../../support/state/managed.js';
@@ -109,7 +109,7 @@ function applyToBoth({ kind, id, hasTag, state }: Operation, db: PrimaryDriver, 
   } else if (kind === 'reset' && model.reset()) db.reset();
 }
 
-test('the annotations follow the rules after every operation', () => {
+test('the annotations follow the rules after every operation', async () => {
   const property = fc.property(
     fc.array(operation, { maxLength: 25, size: 'max' }),
     (operations) => {
@@ -122,10 +122,10 @@ test('the annotations follow the rules after every operation', () => {
       checkTree(reload(db.tree));
     },
   );
-  fc.assert(property, { numRuns: 80 });
+  await fc.assert(property, { numRuns: 80 });
 });
 
-test('with shared ids and addresses, restores and drains, one claimant is the primary', () => {
+test('with shared ids and addresses, restores and drains, one claimant is the primary', async () => {
   const disruption = fc.record({
     kind: fc.constantFrom('start', 'start', 'start', 'stop', 'restore', 'drain'),
     id: fc.constantFrom('a-1', 'b-1', 'b-2'),
@@ -143,5 +143,5 @@ test('with shared ids and addresses, restores and drains, one claimant is the pr
       if (db.claims !== '') expect(db.claims.match(/current/g)).toHaveLength(1);
     }
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });

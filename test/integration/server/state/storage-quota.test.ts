@@ -1,5 +1,5 @@
 /** Tests which writes the storage quota rejects, in which order, and how its default is chosen. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encodeInstance } from '../../../../src/common/codec/instance.js';
 import type { CommandBody, TransactOperation } from '../../../../src/common/model/command.js';
@@ -242,7 +242,7 @@ test.each([
   expect(state.access.size).toBeLessThan(150);
 });
 
-test('a member that has loaded a checkpoint decides like the others, at any limit', () => {
+test('a member that has loaded a checkpoint decides like the others, at any limit', async () => {
   const property = fc.property(
     anyWideScript,
     fc.nat(),
@@ -259,7 +259,7 @@ test('a member that has loaded a checkpoint decides like the others, at any limi
       }
     },
   );
-  fc.assert(property, { numRuns: propertyRuns(40) });
+  await fc.assert(property, { numRuns: propertyRuns(40) });
 });
 
 describe('the default', () => {

@@ -5,7 +5,7 @@
  */
 
 import { type ServiceError, status } from '@grpc/grpc-js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { PEER_PROTOCOL_RANGE } from '../../../../src/common/codec/peer-messages.js';
 import { parseHostPort } from '../../../../src/common/lib/net/address.js';
@@ -108,7 +108,7 @@ describe('the peer port', () => {
     recorder.receive = () => {};
     const anyFrames = fc.array(fc.uint8Array({ maxLength: 200 }), { minLength: 1, maxLength: 4 });
     await fc.assert(
-      fc.asyncProperty(fc.boolean(), anyFrames, async (sendsHello, frames) => {
+      fc.property(fc.boolean(), anyFrames, async (sendsHello, frames) => {
         const invalidFrames = [...frames, Uint8Array.of(1)];
         const end = await sendFrames(
           sendsHello ? [createHello({}), ...invalidFrames, Buffer.alloc(20)] : invalidFrames,

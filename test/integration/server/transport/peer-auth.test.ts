@@ -4,7 +4,7 @@
  * transports configured with different secrets, different names, or no credentials.
  */
 import { connect, createServer } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { initialEpoch } from '../../../../src/common/model/cluster-epoch.js';
 import { isMemberRunning, probeMember } from '../../../../src/server/transport/bootstrap.js';
@@ -428,7 +428,7 @@ it('an authenticating peer port survives random bytes and connections that break
   );
   const arbitraryInput = fc.record({ beginning: prefixes, rest, isReset: fc.boolean() });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...listeners),
       arbitraryInput,
       async (a, { beginning, rest, isReset }) => {

@@ -49,7 +49,7 @@ function open(requests: string) {
  */
 function decodeChunks(body: Buffer): string {
   let text = '';
-  for (let offset = 0; offset < body.length; ) {
+  for (let offset = 0; offset < body.length;) {
     const start = body.indexOf('\r\n', offset) + 2;
     const sizeLine = body.toString('latin1', offset, start);
     expect(sizeLine).toMatch(/^[1-9a-f][0-9a-f]*\r\n$/);

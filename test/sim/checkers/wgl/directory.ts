@@ -139,7 +139,7 @@ export class DirectoryModel implements SearchState<DirectoryStep> {
         observed: results?.[i],
       });
       if (code === undefined) continue;
-      for (; this.#undo.length > undoMark; ) this.#undo.pop()!();
+      for (; this.#undo.length > undoMark;) this.#undo.pop()!();
       return code === 'differs' ? false : step.observed === undefined || code === observedErrorCode;
     }
     return observedErrorCode === undefined;

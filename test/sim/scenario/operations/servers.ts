@@ -210,7 +210,7 @@ async function runBeside(
   server.sharedAtMs = Number.POSITIVE_INFINITY;
   truth.changeService(server.service);
   const { host } = server;
-  for (const endMs = truth.nowMs() + forMs; truth.nowMs() < endMs && host.isUp; )
+  for (const endMs = truth.nowMs() + forMs; truth.nowMs() < endMs && host.isUp;)
     await system.sleep(POLL_MS);
   program.exit(host.isUp ? 'exit' : 'vanish');
   server.sharedAtMs = truth.nowMs();

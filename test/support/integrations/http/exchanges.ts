@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import http from 'node:http';
 import { type Duplex, Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Dispatcher } from 'undici';
 
 const chunkSizes = fc.array(fc.constantFrom(1, 1_000, 16_384, 70_000, 400_000), { maxLength: 4 });

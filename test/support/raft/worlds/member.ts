@@ -69,8 +69,7 @@ export type LocalAction =
   | 'checkpoint';
 
 export type Input =
-  | { readonly local: LocalAction; readonly number: number }
-  | { readonly message: NetworkMessage };
+  { readonly local: LocalAction; readonly number: number } | { readonly message: NetworkMessage };
 
 export interface ServedRead {
   readonly id: number;

@@ -97,7 +97,7 @@ export class StateSpaceSearch {
 
   #buildTrace(last: number, action: Action): string[] {
     const actions = [action];
-    for (let stateIndex = last; stateIndex !== 0; ) {
+    for (let stateIndex = last; stateIndex !== 0;) {
       const [parent, packedAction] = this.#table.origin(stateIndex);
       actions.unshift(unpackAction(packedAction));
       stateIndex = parent;

@@ -1,5 +1,5 @@
 /** Compares what a caller updates by change with a rebuild from the whole list. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { resolveBalancingConfig } from '../../../../src/client/discovery/balancing-config.js';
 import { CandidateList } from '../../../../src/client/discovery/candidate-list.js';
@@ -42,7 +42,7 @@ const arbitraryLists = fc.array(
 );
 const ignore = () => {};
 
-test('after any lists, candidates, loads and keys are those of the last one', () => {
+test('after any lists, candidates, loads and keys are those of the last one', async () => {
   const health = new HealthTracker(CONFIG, seededRandom(), ignore);
   const property = fc.property(arbitraryLists, (lists) => {
     const candidates = new CandidateList();
@@ -65,10 +65,10 @@ test('after any lists, candidates, loads and keys are those of the last one', ()
       expect(IDS.filter((id) => keys.has(id))).toEqual(ids);
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-test('after any lists, with calls in flight, exactly the routed instances are picked', () => {
+test('after any lists, with calls in flight, exactly the routed instances are picked', async () => {
   const listeners = { onHealthEvent: ignore, trackCalls: ignore, onNewVersionFailure: ignore };
   const property = fc.property(arbitraryLists, (lists) => {
     const deps = {
@@ -86,7 +86,7 @@ test('after any lists, with calls in flight, exactly the routed instances are pi
       expect(new Set(picked)).toEqual(new Set(route(list).endpoints));
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('replacing the oldest instance reads no instance in the middle of the list', () => {

@@ -2,7 +2,7 @@
  * Tests the consistent-hash balancer: all clients map a key to the same instance, shares follow
  * the weights, load is bounded, and few keys move when the list changes.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createRingHash } from '../../../../src/client/balancers/consistent-hash.js';
 import type { WeightedEndpoint } from '../../../../src/client/balancers/policy-interfaces.js';
@@ -100,7 +100,7 @@ describe('ring-hash', () => {
     expect(share).toBeLessThan(0.12);
   });
 
-  test('after any sequence of list changes, maps keys the same way as a new client', () => {
+  test('after any sequence of list changes, maps keys the same way as a new client', async () => {
     const ids = Array.from({ length: 9 }, (_, i) => `i${i}`);
     const weight = fc.constantFrom(1, 60, 100, 100, 100, 700);
     const list = fc.dictionary(fc.constantFrom(...ids), weight, { minKeys: 1 });
@@ -117,7 +117,7 @@ describe('ring-hash', () => {
       );
       expect(ownersPerStep.at(-1)).toEqual(freshOwners);
     });
-    fc.assert(property, { numRuns: 60 });
+    await fc.assert(property, { numRuns: 60 });
   });
 
   test('maps each key of an excluded instance as if that instance were not in the list', () => {
@@ -139,7 +139,7 @@ describe('ring-hash', () => {
     }
   });
 
-  test('consistent hashing with bounded load never overloads an instance while others have capacity', () => {
+  test('consistent hashing with bounded load never overloads an instance while others have capacity', async () => {
     const list = fc.array(fc.constantFrom(50, 100, 100, 400), { minLength: 1, maxLength: 12 });
     const property = fc.property(list, fc.nat(), (weights, seed) => {
       const picks = new PickLists().fromEntries(weights.map((weight, i) => [`i${i}`, weight]));
@@ -160,7 +160,7 @@ describe('ring-hash', () => {
         }
       }
     });
-    fc.assert(property, { numRuns: 60 });
+    await fc.assert(property, { numRuns: 60 });
   });
 
   test('consistent hashing keeps every instance within its load bound when 3000 requests for one key go to 1000 instances', () => {

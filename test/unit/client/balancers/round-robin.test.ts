@@ -2,7 +2,7 @@
  * Tests round robin: each instance is picked once per round, and a list change does not restart the
  * round.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createRoundRobin } from '../../../../src/client/balancers/round-robin.js';
 import {
@@ -59,7 +59,7 @@ describe('round robin', () => {
     expect(pickIds(policy.createPicker(lists.fromWeights({ x: 1, y: 1 })), 2).join('')).toBe('xy');
   });
 
-  test('round robin picks no instance twice before it has picked all the others, even while the instance list changes', () => {
+  test('round robin picks no instance twice before it has picked all the others, even while the instance list changes', async () => {
     const changes = fc.array(fc.tuple(fc.subarray(ids, { minLength: 1 }), fc.nat(5)));
     const property = fc.property(changes, (sequence) => {
       const lists = new PickLists();
@@ -85,7 +85,7 @@ describe('round robin', () => {
         for (const id of ids) if (!list.includes(id)) pickedSinceLastTurn.delete(id);
       }
     });
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
   });
 
   test('round robin gives every instance exactly the same number of picks', () => {

@@ -2,7 +2,7 @@
  * Tests weighted round robin: exact shares in the long run, smooth in the short run, and unaffected
  * by changes to other instances.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createWeightedRoundRobin } from '../../../../src/client/balancers/round-robin.js';
 import {
@@ -47,7 +47,7 @@ describe('weighted round robin', () => {
     }
   });
 
-  test('weighted round robin keeps every instance within the EDF bound of its share at all times', () => {
+  test('weighted round robin keeps every instance within the EDF bound of its share at all times', async () => {
     const weights = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 2, maxLength: 6 });
     const property = fc.property(weights, fc.nat(), (list, seed) => {
       const pickLists = new PickLists();
@@ -74,7 +74,7 @@ describe('weighted round robin', () => {
       }
     });
     // In the example, the random offsets of the light instances are close together.
-    fc.assert(property, { numRuns: 60, examples: [[[1, 1, 1, 29, 1], 1_749_220_727]] });
+    await fc.assert(property, { numRuns: 60, examples: [[[1, 1, 1, 29, 1], 1_749_220_727]] });
   });
 
   test('weighted round robin starts with a different instance in different clients', () => {

@@ -1,5 +1,5 @@
 /** Tests the three states of the circuit breaker, with examples and against a reference model. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { BreakerConfig } from '../../../../src/client/balancers/config.js';
 import { CircuitBreaker } from '../../../../src/client/health/circuit-breaker.js';
@@ -248,8 +248,8 @@ const optionsArbitrary = fc.record({
   probes: fc.integer({ min: 1, max: 3 }),
 });
 
-test('the circuit breaker matches its reference model under random operations', () => {
-  fc.assert(
+test('the circuit breaker matches its reference model under random operations', async () => {
+  await fc.assert(
     fc.property(
       optionsArbitrary,
       fc.array(stepArbitrary, { minLength: 100, maxLength: 200 }),

@@ -2,7 +2,7 @@
  * Tests outlier detection: ejection by consecutive errors and by success rate, the ejection time,
  * and the maximum share of ejected instances.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { EjectionConfig } from '../../../../src/client/balancers/config.js';
 import {
@@ -209,7 +209,7 @@ describe('outliers', () => {
   });
 });
 
-test('under random operations, the number of ejected instances never exceeds maxPercent', () => {
+test('under random operations, the number of ejected instances never exceeds maxPercent', async () => {
   const step = fc.record({
     elapsedMs: fc.nat(20_000),
     trackIndex: fc.nat(50),
@@ -217,7 +217,7 @@ test('under random operations, the number of ejected instances never exceeds max
     up: fc.option(fc.nat(50), { freq: 6, nil: undefined }),
   });
   const options = { consecutiveErrors: 3, minRequests: 10, failurePercent: 50, baseMs: 15_000 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(100), fc.array(step, { maxLength: 60 }), (maxPercent, steps) => {
       const { tracks, ejections } = setUpDetector(30, { ...options, maxPercent });
       let nowMs = 0;

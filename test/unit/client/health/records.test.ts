@@ -2,7 +2,7 @@
  * Tests the per-instance health records, and the list diff that lets an update touch only the
  * changed part of a list.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type InstanceRecord,
@@ -21,8 +21,8 @@ const listArbitrary = fc
   );
 
 describe('instance list diff', () => {
-  test('applying the diff of two instance lists to the first yields the second', () => {
-    fc.assert(
+  test('applying the diff of two instance lists to the first yields the second', async () => {
+    await fc.assert(
       fc.property(listArbitrary, listArbitrary, (before, after) => {
         const diff = diffLists(before, after);
         const unchanged = before.filter((entry) => !diff.removed.includes(entry));
@@ -59,12 +59,12 @@ describe('instance list diff', () => {
   });
 });
 
-test('health records are kept only for instances that are listed or have calls in flight', () => {
+test('health records are kept only for instances that are listed or have calls in flight', async () => {
   const actionArbitrary = fc.oneof(
     { weight: 3, arbitrary: fc.record({ call: fc.nat(20), staysInFlight: fc.boolean() }) },
     fc.record({ list: listArbitrary }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(actionArbitrary, { maxLength: 60 }), (actions) => {
       const records = new InstanceRecords();
       let list: readonly Instance[] = [];

@@ -1,5 +1,5 @@
 /** Tests the retry budget, which limits retries to a share of recent calls. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { RetryBudget } from '../../../../src/client/health/retry-budget.js';
 
@@ -59,7 +59,7 @@ describe('retry budget', () => {
     expect(takeAll(target, 0)).toBe(5 + 1);
   });
 
-  test('retries never exceed the budget under random traffic', () => {
+  test('retries never exceed the budget under random traffic', async () => {
     const step = fc.record({
       elapsedMs: fc.oneof(fc.nat(50), fc.nat(4_000)),
       calls: fc.nat(20),
@@ -69,7 +69,7 @@ describe('retry budget', () => {
       fc.integer({ min: 0, max: 100 }),
       fc.integer({ min: 0, max: 5 }),
     ] as const;
-    fc.assert(
+    await fc.assert(
       fc.property(
         ...optionArbitraries,
         fc.array(step, { maxLength: 60 }),

@@ -1,5 +1,5 @@
 /** Tests the sliding-window counters, including against a model that stores every event. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SlidingCounts } from '../../../../src/client/health/sliding-window.js';
 
@@ -34,9 +34,9 @@ describe('a sliding window', () => {
     expect([counts.total(0, 0), counts.total(0, 10)]).toEqual([2, 1]);
   });
 
-  test('a sliding window matches a model that stores every event', () => {
+  test('a sliding window matches a model that stores every event', async () => {
     const step = fc.record({ kind: fc.nat(2), elapsedMs: fc.oneof(fc.nat(30), fc.nat(1500)) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const counts = new SlidingCounts(3, 1000);
         const allEvents: { kind: number; bucket: number }[] = [];

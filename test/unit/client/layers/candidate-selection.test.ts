@@ -2,7 +2,7 @@
  * Tests which instances the load balancer may choose from, given failover tiers, panic mode (no
  * instance is healthy, so all are used), zones and unusual weights.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type Candidate,
@@ -192,8 +192,8 @@ const configArbitrary: fc.Arbitrary<SelectionConfig> = fc.record({
   overprovisioning: fc.constantFrom(100, 140, 1_000),
 });
 
-test('any non-empty candidate list yields a non-empty selection without duplicates and with valid weights', () => {
-  fc.assert(
+test('any non-empty candidate list yields a non-empty selection without duplicates and with valid weights', async () => {
+  await fc.assert(
     fc.property(candidatesArbitrary, configArbitrary, (candidates, config) => {
       const { endpoints, fallbacks, isPanic } = selectCandidates(candidates, config);
       expect(endpoints.length > 0).toBe(candidates.length > 0);

@@ -2,7 +2,7 @@
  * Tests how zone-aware routing divides load between the local zone and remote zones, with examples
  * and against a separate implementation of the load-sharing formula.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type Candidate,
@@ -129,7 +129,7 @@ describe('zone-aware routing', () => {
     expect(result.z1).toBeCloseTo(0.3 / 999, 9);
   });
 
-  test("for random inputs, the local zone's traffic share is its healthy fraction times the overprovisioning factor, up to 100%", () => {
+  test("for random inputs, the local zone's traffic share is its healthy fraction times the overprovisioning factor, up to 100%", async () => {
     const setupArbitrary = fc.record({
       zone: fc.constantFrom('here', 'there', 'else', ''),
       weight: fc.oneof(
@@ -138,7 +138,7 @@ describe('zone-aware routing', () => {
       ),
       isUsable: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(setupArbitrary, { minLength: 1, maxLength: 40 }),
         fc.integer({ min: 100, max: 400 }),

@@ -2,7 +2,7 @@
  * Tests fair sharing of a limited resource: every client is admitted while there is spare capacity,
  * and after that only clients that use little.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { quotaKey, withinFairShare } from '../../../../src/common/admission/fair-share.js';
 
@@ -11,7 +11,7 @@ const isNotOperator = () => false;
 /** Lets each client take as much as it is allowed, round-robin, and returns each one's usage. */
 function simulateGreedyClients(limit: number, clientCount: number): number[] {
   const usage = new Array<number>(clientCount).fill(0);
-  for (let madeProgress = true; madeProgress; ) {
+  for (let madeProgress = true; madeProgress;) {
     madeProgress = false;
     for (let i = 0; i < clientCount; i++) {
       const used = usage.reduce((sum, count) => sum + count, 0);
@@ -27,8 +27,8 @@ it('a single client can use at most four fifths of a shared limit', () => {
   expect(simulateGreedyClients(1_000, 1)).toEqual([800]);
 });
 
-it('no client is rejected while more than a fifth of a shared limit is free', () => {
-  fc.assert(
+it('no client is rejected while more than a fifth of a shared limit is free', async () => {
+  await fc.assert(
     fc.property(fc.nat(799), fc.nat(), (used, part) => {
       expect(
         withinFairShare({ limit: 1_000, used, usedByClient: part % (used + 1) }, isNotOperator),

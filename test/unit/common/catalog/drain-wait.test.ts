@@ -1,5 +1,5 @@
 /** Tests how long a draining instance waits, on one member and among members that share their lags. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   DrainWaits,
@@ -135,11 +135,11 @@ test('members of 0.1 exchange the service, the namespace and the scope of a lag'
   });
 });
 
-test('every member covers a poller with jitter at all times, and forgets it after its member died', () => {
+test('every member covers a poller with jitter at all times, and forgets it after its member died', async () => {
   const TICK_MS = 500;
   const intervals = fc.array(fc.integer({ min: 10, max: 14 }), { minLength: 60, maxLength: 60 });
   const transitTicks = fc.integer({ min: 0, max: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(intervals, transitTicks, fc.nat(200), (ticksBetweenPolls, transit, restartTick) => {
       const { clock } = createMember();
       const members = [0, 1, 2].map(() => createMember(clock));

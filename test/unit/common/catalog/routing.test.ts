@@ -1,6 +1,6 @@
 /** Tests the routing rule: which instances receive traffic, and with which weights. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   effectiveEndpoints,
@@ -62,8 +62,8 @@ const anyService = fc
 const anySplit = fc.option(fc.constantFrom(0, 0.01, 5, 50, 100).map(policyAt), { nil: undefined });
 
 describe('routing of any service', () => {
-  test('a service has endpoints exactly when an instance is UP, and every endpoint is UP', () => {
-    fc.assert(
+  test('a service has endpoints exactly when an instance is UP, and every endpoint is UP', async () => {
+    await fc.assert(
       fc.property(
         anyService,
         anySplit,
@@ -78,8 +78,8 @@ describe('routing of any service', () => {
     );
   });
 
-  test("the weighted endpoint list has the routed instances in order, with integer weights up to the protocol's maximum", () => {
-    fc.assert(
+  test("the weighted endpoint list has the routed instances in order, with integer weights up to the protocol's maximum", async () => {
+    await fc.assert(
       fc.property(anyService, anySplit, (allInstances, split) => {
         const endpoints = effectiveEndpoints(allInstances, split, { maxWeight: 5_000 });
         expect(ids(endpoints)).toEqual(ids(route(allInstances, split).endpoints));
@@ -88,8 +88,8 @@ describe('routing of any service', () => {
     );
   });
 
-  test('without a traffic split, routing leaves ordinary instances and their weights unchanged', () => {
-    fc.assert(
+  test('without a traffic split, routing leaves ordinary instances and their weights unchanged', async () => {
+    await fc.assert(
       fc.property(anyService, (allInstances) => {
         const unrouted = allInstances.filter((entry) => !needsRouting(entry));
         expect(effectiveInstances(unrouted, undefined)).toEqual(unrouted);
@@ -129,11 +129,11 @@ describe('routing without a traffic split', () => {
 });
 
 describe('routing with a traffic split', () => {
-  test('under a split, the effective weights give each version its share, whatever the registered weights', () => {
+  test('under a split, the effective weights give each version its share, whatever the registered weights', async () => {
     const percent = fc.integer({ min: 1, max: 9_999 }).map((hundredths) => hundredths / 100);
     const count = fc.integer({ min: 1, max: 30 });
     const weight = fc.integer({ min: 1, max: 1_000 });
-    fc.assert(
+    await fc.assert(
       fc.property(percent, count, count, weight, weight, (share, oldSide, newSide, a, b) => {
         const allInstances = [
           ...instancesOfVersion('7', oldSide, { weight: a }),
@@ -203,9 +203,9 @@ describe('routing with a traffic split', () => {
     );
   });
 
-  test("a user's routing key gets the endpoints of the version assigned to it, or of the other version if that one has none", () => {
+  test("a user's routing key gets the endpoints of the version assigned to it, or of the other version if that one has none", async () => {
     const [oldSide, newSide] = [instancesOfVersion('7', 2), instancesOfVersion('8', 2)];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string(), (key) => {
         const expectedSide = isAssignedToNewVersion(splitAt(50), key) ? newSide : oldSide;
         expect(endpointsForKey([...oldSide, ...newSide], policyAt(50), key)).toEqual(expectedSide);

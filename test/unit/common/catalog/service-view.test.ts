@@ -2,7 +2,7 @@
  * Tests one subscriber's view of a service: join, change and leave events, and the reasons for
  * leaves.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { toInstanceEvents } from '../../../../src/client/discovery/catalog-operations.js';
 import type { TreeChange } from '../../../../src/client/types.js';
@@ -204,12 +204,12 @@ describe('service view after missed events', () => {
   });
 });
 
-test('replaying the reported changes on the previous instance list yields the new list', () => {
+test('replaying the reported changes on the previous instance list yields the new list', async () => {
   const id = fc.constantFrom('a', 'b', 'c', 'd');
   const nodes = fc.uniqueArray(fc.record({ id, created: fc.integer({ min: 1, max: 5 }) }), {
     selector: (entry) => entry.id,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(nodes, { minLength: 2, maxLength: 6 }), (lists) => {
       const view = new ServiceView();
       let replayedInstances: Instance[] = [];

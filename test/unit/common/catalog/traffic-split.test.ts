@@ -1,5 +1,5 @@
 /** Tests traffic splits, which decide the service version that each user is routed to. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { isAssignedToNewVersion } from '../../../../src/common/catalog/traffic-split.js';
 import type { Split } from '../../../../src/common/model/split.js';
@@ -8,8 +8,8 @@ const split: Split = { tag: 'version', value: '8', oldValues: ['7'], weight: 5, 
 const weights = fc.integer({ min: 0, max: 10_000 }).map((hundredths) => hundredths / 100);
 
 describe('assignment of users to a traffic split', () => {
-  test('a user on the new version stays on it when the split weight increases', () => {
-    fc.assert(
+  test('a user on the new version stays on it when the split weight increases', async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.string(), weights, weights, (key, seed, a, b) => {
         const [lowerWeight, higherWeight] = [Math.min(a, b), Math.max(a, b)];
         const isInAtLowerWeight = isAssignedToNewVersion(

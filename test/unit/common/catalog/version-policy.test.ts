@@ -1,6 +1,6 @@
 /** Tests which versions receive traffic, in routing, suspect selection and region selection alike. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { listServedSuspects } from '../../../../src/common/catalog/fallback.js';
 import { selectRegion } from '../../../../src/common/catalog/region-selection.js';
@@ -28,7 +28,7 @@ test.each([
   [100, '7'],
 ])(
   'a split at %i has no effect on versions %s and 9 without the other version',
-  (weight, loser) => {
+  async (weight, loser) => {
     const any = anyInstances(loser, '9');
     const property = fc.property(
       any,
@@ -48,11 +48,11 @@ test.each([
         expect(decide({ split: splitAt(weight) })).toEqual(decide(undefined));
       },
     );
-    fc.assert(property);
+    await fc.assert(property);
   },
 );
 
-test('a policy selects at least one available instance, whatever their order', () => {
+test('a policy selects at least one available instance, whatever their order', async () => {
   const anyPolicy = fc.record({
     split: fc.constantFrom(undefined, ...[0, 5, 100].map(splitAt)),
     approved: fc.constantFrom(
@@ -69,7 +69,7 @@ test('a policy selects at least one available instance, whatever their order', (
       expect(route(instances.toReversed(), policy).endpoints).toEqual(endpoints.toReversed());
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('a canary keeps its share beside a third version while the old one has weight 0', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   type ByteReader,
@@ -17,7 +17,7 @@ const readVarint = (reader: ByteReader) => reader.varint();
 const readText = (reader: ByteReader) => reader.text();
 
 describe('ByteWriter and ByteReader', () => {
-  it('every integer below 2^53 round-trips through a varint', () => {
+  it('every integer below 2^53 round-trips through a varint', async () => {
     const edges = Array.from({ length: 53 }, (_, i) => [2 ** i - 1, 2 ** i, 2 ** i + 1]).flat();
     for (const value of [...edges, Number.MAX_SAFE_INTEGER]) {
       expect(
@@ -27,7 +27,7 @@ describe('ByteWriter and ByteReader', () => {
         ),
       ).toBe(value);
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         expect(
           decodeWith(
@@ -55,9 +55,9 @@ describe('ByteWriter and ByteReader', () => {
     },
   );
 
-  it('any text round-trips through the writer and reader, including a leading BOM', () => {
+  it('any text round-trips through the writer and reader, including a leading BOM', async () => {
     const textArbitrary = fc.string({ unit: 'grapheme', maxLength: 100 });
-    fc.assert(
+    await fc.assert(
       fc.property(textArbitrary, (text) => {
         expect(
           decodeWith(

@@ -3,7 +3,7 @@
  * round-trip, and their keys sort so that a row is loaded after the rows it refers to, such as its
  * parent node.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   decodeNodeSummary,
@@ -18,16 +18,16 @@ import { anyNodeRow, anyRow, encodeRow } from '../../../support/codec/row-arbitr
 import { propertyRuns } from '../../../support/runner/property-runs.js';
 
 describe('checkpoint row encoding', () => {
-  it('any checkpoint row round-trips through encoding and decoding', () => {
-    fc.assert(
+  it('any checkpoint row round-trips through encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anyRow, (row) => {
         expect(decodeRow(encodeRow(row))).toEqual(row);
       }),
     );
   });
 
-  it('decoding a truncated or corrupted checkpoint row never throws', () => {
-    fc.assert(
+  it('decoding a truncated or corrupted checkpoint row never throws', async () => {
+    await fc.assert(
       fc.property(anyRow, fc.nat(), fc.nat(255), (row, offset, byte) => {
         const { key, value } = encodeRow(row);
         expect(decodeRow({ key, value: value.subarray(0, offset % value.length) })).toBeUndefined();
@@ -39,9 +39,9 @@ describe('checkpoint row encoding', () => {
     );
   });
 
-  it('decoding random bytes as a checkpoint row never throws', () => {
+  it('decoding random bytes as a checkpoint row never throws', async () => {
     const bytes = fc.uint8Array({ maxLength: 60 });
-    fc.assert(fc.property(bytes, bytes, (key, value) => void decodeRow({ key, value })));
+    await fc.assert(fc.property(bytes, bytes, (key, value) => void decodeRow({ key, value })));
   });
 });
 
@@ -53,9 +53,9 @@ describe('partial decoding of a node row', () => {
     return { path, kind: stat.kind, owner: stat.owner, acl, dataLength: data.length };
   };
 
-  it('decoding only the summary of a stored node (path, kind, owner, ACL, data length) agrees with a full decode, even on corrupt input', () => {
+  it('decoding only the summary of a stored node (path, kind, owner, ACL, data length) agrees with a full decode, even on corrupt input', async () => {
     const anyNode = anyPath.chain(anyNodeRow).map(encodeRow);
-    fc.assert(
+    await fc.assert(
       fc.property(anyNode, fc.nat(), fc.nat(255), ({ key, value }, offset, byte) => {
         expect(decodeNodeSummary({ key, value })).toEqual(linksFromFullDecode({ key, value }));
         const corrupted = value.slice();
@@ -78,17 +78,17 @@ describe('partial decoding of a node row', () => {
 describe('checkpoint key order', () => {
   const key = (row: StateRow) => Buffer.from(encodeRow(row).key);
 
-  it('the checkpoint key of a node sorts before the keys of its descendants', () => {
-    fc.assert(
-      fc.property(anyPath, anyPath, (a, b) => {
-        const [x, y] = [fc.sample(anyNodeRow(a), 1)[0]!, fc.sample(anyNodeRow(b), 1)[0]!];
+  it('the checkpoint key of a node sorts before the keys of its descendants', async () => {
+    await fc.assert(
+      fc.property(anyPath, anyPath, fc.gen(), (a, b, generate) => {
+        const [x, y] = [generate(anyNodeRow, a), generate(anyNodeRow, b)];
         if (a !== b && isWithin(b, a)) expect(Buffer.compare(key(x), key(y))).toBeLessThan(0);
         expect(Buffer.compare(key(x), key(y)) === 0).toBe(comparePaths(a, b) === 0);
       }),
     );
   });
 
-  it('session keys sort by ID and before all node keys', () => {
+  it('session keys sort by ID and before all node keys', async () => {
     const session = (id: number): StateRow => ({
       table: 'session',
       id: asSessionId(id),
@@ -108,7 +108,10 @@ describe('checkpoint key order', () => {
       window: [],
     });
     const ids = [1, 255, 256, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1];
-    const keys = [...ids.map((id) => key(session(id))), key(fc.sample(anyNodeRow('/'), 1)[0]!)];
+    const keys = [
+      ...ids.map((id) => key(session(id))),
+      key((await fc.sample(anyNodeRow('/'), 1))[0]!),
+    ];
     expect([...keys].sort(Buffer.compare)).toEqual(keys);
   });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ByteWriter } from '../../../../src/common/codec/byte-buffer.js';
 import { encodeOutcome } from '../../../../src/common/codec/command-outcome.js';
@@ -12,16 +12,16 @@ function encodeToBytes(outcome: Outcome): Uint8Array {
   return writer.finish().slice();
 }
 
-it('any command outcome round-trips through encoding and decoding', () => {
-  fc.assert(
+it('any command outcome round-trips through encoding and decoding', async () => {
+  await fc.assert(
     fc.property(anyOutcome, (outcome) => {
       expect(decodeOutcome(encodeToBytes(outcome))).toEqual(outcome);
     }),
   );
 });
 
-it('rejects an encoded outcome that is truncated or has trailing bytes', () => {
-  fc.assert(
+it('rejects an encoded outcome that is truncated or has trailing bytes', async () => {
+  await fc.assert(
     fc.property(anyOutcome, fc.nat(), (outcome, offset) => {
       const bytes = encodeToBytes(outcome);
       expect(decodeOutcome(bytes.subarray(0, offset % bytes.length))).toBeUndefined();
@@ -30,6 +30,8 @@ it('rejects an encoded outcome that is truncated or has trailing bytes', () => {
   );
 });
 
-it('decoding random bytes as an outcome never throws', () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => void decodeOutcome(bytes)));
+it('decoding random bytes as an outcome never throws', async () => {
+  await fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => void decodeOutcome(bytes)),
+  );
 });

@@ -1,5 +1,5 @@
 /** Tests the command codec: commands round-trip through bytes, and invalid input is rejected. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../../src/common/codec/byte-buffer.js';
 import {
@@ -53,8 +53,8 @@ function encodeToBytes(envelope: Envelope, body: CommandBody): Uint8Array {
 }
 
 describe('command encoding', () => {
-  it('any command round-trips through encoding and decoding', () => {
-    fc.assert(
+  it('any command round-trips through encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anyCommand, ([envelope, body]) => {
         const decoded = decodeCommand(encodeToBytes(envelope, body));
         expect(decoded?.envelope).toEqual(envelope);
@@ -63,8 +63,8 @@ describe('command encoding', () => {
     );
   });
 
-  it('the envelope of a command can be read even when its body is invalid', () => {
-    fc.assert(
+  it('the envelope of a command can be read even when its body is invalid', async () => {
+    await fc.assert(
       fc.property(anyCommand, ([envelope, body]) => {
         const bytes = encodeToBytes(envelope, body);
         const withTrailingByte = new Uint8Array([...bytes, 0]);
@@ -74,8 +74,8 @@ describe('command encoding', () => {
     );
   });
 
-  it('the body hash of a command depends only on the body, not on the envelope', () => {
-    const envelope = { ...fc.sample(envelopeFor('set'), 1)[0]!, seq: 1 };
+  it('the body hash of a command depends only on the body, not on the envelope', async () => {
+    const envelope = { ...(await fc.sample(envelopeFor('set'), 1))[0]!, seq: 1 };
     const body = { kind: 'set', path: '/a', data: new Uint8Array([1]), version: 1 } as const;
     const hash = (b: CommandBody, e = envelope) => decodeCommand(encodeToBytes(e, b))!.bodyHash;
     expect(hash(body, { ...envelope, seq: 7 })).toBe(hash(body, { ...envelope, seq: 8 }));
@@ -83,8 +83,8 @@ describe('command encoding', () => {
     expect(hash({ ...body, path: '/b' })).not.toBe(hash(body));
   });
 
-  it('the body hash is 0 for a command without a sequence number, which needs no retry detection', () => {
-    const envelope = { ...fc.sample(envelopeFor('set'), 1)[0]!, seq: 0 };
+  it('the body hash is 0 for a command without a sequence number, which needs no retry detection', async () => {
+    const envelope = { ...(await fc.sample(envelopeFor('set'), 1))[0]!, seq: 0 };
     const body = { kind: 'set', path: '/a', data: new Uint8Array([1]), version: 1 } as const;
     expect(decodeCommand(encodeToBytes(envelope, body))!.bodyHash).toBe(0);
   });
@@ -105,8 +105,8 @@ describe('command encoding', () => {
 
   // An optional last field takes no bytes if it is absent. The log batch records the length of each
   // command, so a truncation in front of that field is detected there (log-batch.test.ts).
-  it('a command truncated at any offset fails to decode, except before an optional last field', () => {
-    fc.assert(
+  it('a command truncated at any offset fails to decode, except before an optional last field', async () => {
+    await fc.assert(
       fc.property(anyCommand, ([envelope, body]) => {
         const bytes = encodeToBytes(envelope, body);
         const decodable = [...bytes.keys()].filter((end) => decodeCommand(bytes.subarray(0, end)));
@@ -118,14 +118,14 @@ describe('command encoding', () => {
     );
   });
 
-  it('decoding a command never throws on random or corrupted bytes', () => {
-    fc.assert(
+  it('decoding a command never throws on random or corrupted bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         decodeCommand(bytes);
         peekEnvelope(bytes);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anyCommand, fc.nat(), fc.nat(255), ([envelope, body], offset, value) => {
         const bytes = encodeToBytes(envelope, body);
         bytes[offset % bytes.length] = value;

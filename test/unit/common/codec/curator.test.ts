@@ -1,5 +1,5 @@
 /** Tests reading and copying the instance records that Curator, Spring Cloud and Dubbo write. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   decodeSpec,
@@ -107,10 +107,10 @@ test.each([
   expect(toText(unmarkRestored(markAsSuspect(data)!))).toBe(toText(data));
 });
 
-test('the fields of any JSON object are split and joined without a change', () => {
+test('the fields of any JSON object are split and joined without a change', async () => {
   const anyName = fc.string({ unit: fc.constantFrom(...'a"\\{}[]:, ') });
   const anyObject = fc.dictionary(anyName, fc.oneof(anyName, fc.jsonValue()));
-  fc.assert(
+  await fc.assert(
     fc.property(anyObject, fc.nat(2), (object, indent) => {
       const text = JSON.stringify(object, undefined, indent);
       expect(JSON.parse(joinFields(splitFields(text)))).toEqual(JSON.parse(text));
@@ -118,7 +118,7 @@ test('the fields of any JSON object are split and joined without a change', () =
   );
 });
 
-test('a copy of any record has its fields, and a copy of that copy is the same', () => {
+test('a copy of any record has its fields, and a copy of that copy is the same', async () => {
   const copy = (data: Uint8Array) => {
     const spec = decodeSpec('web', 'one', data)!;
     return encodeInstance({ ...spec, curatorFields: readCuratorFields(spec, data) });
@@ -134,7 +134,7 @@ test('a copy of any record has its fields, and a copy of that copy is the same',
     },
     { requiredKeys: [] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(anyPorts, anyFields, ([port, sslPort], fields) => {
       const text = JSON.stringify({ ...CURATOR, port, sslPort, ...fields });
       const data = copy(Buffer.from(text));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   decodeInstance,
@@ -31,7 +31,7 @@ const anySpec: fc.Arbitrary<InstanceSpec> = fc.record({
   state: fc.constantFrom('STARTING', 'UP', 'DRAINING', 'DOWN' as const),
   registeredAt: fc.nat(),
 });
-const [stat] = fc.sample(anyStat, 1) as [NodeStat];
+const [stat] = (await fc.sample(anyStat, 1)) as [NodeStat];
 
 function makeNode(json: unknown, override?: Override): TreeNode {
   const data = new TextEncoder().encode(typeof json === 'string' ? json : JSON.stringify(json));
@@ -42,8 +42,8 @@ function makeNode(json: unknown, override?: Override): TreeNode {
 const minimalFields = { address: '10.0.0.1', port: 80 };
 
 describe('instance encoding', () => {
-  it('any instance spec round-trips through encoding and decoding', () => {
-    fc.assert(
+  it('any instance spec round-trips through encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anySpec, anyStat, (spec, nodeStat) => {
         const node = {
           path: instancePath(spec.service, spec.id),
@@ -65,8 +65,8 @@ describe('instance encoding', () => {
     );
   });
 
-  it('an instance is encoded with the fields that Curator reads, and without a payload', () => {
-    const spec = fc.sample(anySpec, 1)[0]!;
+  it('an instance is encoded with the fields that Curator reads, and without a payload', async () => {
+    const spec = (await fc.sample(anySpec, 1))[0]!;
     const json = JSON.parse(
       new TextDecoder().decode(encodeInstance({ ...spec, protocol: 'https' })),
     );
@@ -89,8 +89,8 @@ describe('instance encoding', () => {
     ['DOWN', false],
   ] as const)(
     'an instance in state %s is encoded with the Curator field enabled = %s',
-    (state, enabled) => {
-      const spec = { ...fc.sample(anySpec, 1)[0]!, state };
+    async (state, enabled) => {
+      const spec = { ...(await fc.sample(anySpec, 1))[0]!, state };
       expect(JSON.parse(new TextDecoder().decode(encodeInstance(spec))).enabled).toBe(enabled);
     },
   );
@@ -160,14 +160,14 @@ describe('instance encoding', () => {
     expect(decodeInstance(makeNode(json))).toBeUndefined();
   });
 
-  it('decoding an instance never throws on arbitrary bytes or JSON', () => {
-    fc.assert(
+  it('decoding an instance never throws on arbitrary bytes or JSON', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (data) => {
         decodeInstance({ path: '/services/web/a', data, stat });
         decodeInstance({ path: '/', data, stat });
       }),
     );
-    fc.assert(fc.property(fc.json(), (json) => void decodeInstance(makeNode(json))));
+    await fc.assert(fc.property(fc.json(), (json) => void decodeInstance(makeNode(json))));
     const malformedFields = fc.record({
       address: fc.constant('a'),
       port: fc.constant(1),
@@ -176,7 +176,7 @@ describe('instance encoding', () => {
       weight: fc.anything(),
       state: fc.anything(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(malformedFields, (value) => {
         let json: string;
         try {

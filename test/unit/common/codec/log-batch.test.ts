@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../../src/common/codec/byte-buffer.js';
 import {
@@ -20,8 +20,8 @@ function encodeToBytes(logBatch: LogBatch): Uint8Array {
 }
 
 describe('log batch encoding', () => {
-  it('any log batch round-trips through encoding and decoding', () => {
-    fc.assert(
+  it('any log batch round-trips through encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anyLogBatch(), (logBatch) => {
         const reader = new ByteReader(encodeToBytes(logBatch));
         expect(decodeLogBatch(reader)).toEqual(logBatch);
@@ -30,8 +30,8 @@ describe('log batch encoding', () => {
     );
   });
 
-  it('decoding a log batch consumes only its own bytes', () => {
-    fc.assert(
+  it('decoding a log batch consumes only its own bytes', async () => {
+    await fc.assert(
       fc.property(anyLogBatch(), anyLogBatch(), (a, b) => {
         const reader = new ByteReader(Buffer.concat([encodeToBytes(a), encodeToBytes(b)]));
         expect(decodeLogBatch(reader)).toMatchObject({ first: a.first, count: a.count });
@@ -40,8 +40,8 @@ describe('log batch encoding', () => {
     );
   });
 
-  it('an encoded log batch is its header followed by its entry buffer', () => {
-    fc.assert(
+  it('an encoded log batch is its header followed by its entry buffer', async () => {
+    await fc.assert(
       fc.property(anyLogBatch(), (logBatch) => {
         const header = new ByteWriter();
         encodeLogBatchHeader(logBatch, header);
@@ -64,8 +64,8 @@ describe('log batch encoding', () => {
     }
   });
 
-  it('decoding a corrupted log batch never throws, and any result satisfies the invariants', () => {
-    fc.assert(
+  it('decoding a corrupted log batch never throws, and any result satisfies the invariants', async () => {
+    await fc.assert(
       fc.property(anyLogBatch(), fc.nat(), fc.nat({ max: 255 }), (logBatch, offset, value) => {
         const bytes = encodeToBytes(logBatch);
         bytes[offset % bytes.length] = value;
@@ -105,8 +105,8 @@ describe('Raft configuration encoding', () => {
     ).toBeUndefined();
   });
 
-  it('any Raft configuration round-trips through encoding and decoding', () => {
-    fc.assert(
+  it('any Raft configuration round-trips through encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anyConfiguration(), (configuration) => {
         expect(decodeConfiguration(encodeConfiguration(configuration))).toEqual(configuration);
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../../src/common/codec/byte-buffer.js';
 import { encodeMessage } from '../../../../src/common/codec/peer-messages.js';
@@ -14,8 +14,8 @@ function encodeToBytes(message: RaftMessage): Uint8Array {
 }
 
 describe('Raft message encoding', () => {
-  it('any Raft message round-trips through encoding and decoding', () => {
-    fc.assert(
+  it('any Raft message round-trips through encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anyRaftMessage(), (message) => {
         expect(decodeMessage(encodeToBytes(message))).toEqual(message);
       }),
@@ -23,8 +23,8 @@ describe('Raft message encoding', () => {
     );
   });
 
-  it('rejects a Raft message that is truncated or has trailing bytes', () => {
-    fc.assert(
+  it('rejects a Raft message that is truncated or has trailing bytes', async () => {
+    await fc.assert(
       fc.property(anyRaftMessage(), fc.nat(), (message, truncateAt) => {
         const bytes = encodeToBytes(message);
         expect(decodeMessage(bytes.subarray(0, truncateAt % bytes.length))).toBeUndefined();
@@ -33,8 +33,8 @@ describe('Raft message encoding', () => {
     );
   });
 
-  it('decoding a corrupted Raft message never throws, and any result re-encodes to the same bytes', () => {
-    fc.assert(
+  it('decoding a corrupted Raft message never throws, and any result re-encodes to the same bytes', async () => {
+    await fc.assert(
       fc.property(anyRaftMessage(), fc.array(fc.tuple(fc.nat(), fc.nat(255))), (message, edits) => {
         const bytes = encodeToBytes(message);
         for (const [offset, value] of edits) bytes[offset % bytes.length] = value;
@@ -45,8 +45,8 @@ describe('Raft message encoding', () => {
     );
   });
 
-  it('decoding random bytes as a Raft message never throws', () => {
-    fc.assert(
+  it('decoding random bytes as a Raft message never throws', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         decodeMessage(bytes);
       }),

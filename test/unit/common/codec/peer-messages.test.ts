@@ -3,7 +3,7 @@
  * cause work or allocation out of proportion to their size.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   decodeHello,
@@ -29,16 +29,16 @@ function withLength(body: readonly number[]): Uint8Array {
 const concat = (parts: readonly Uint8Array[]) => new Uint8Array(Buffer.concat(parts));
 
 describe('peer messages', () => {
-  it('several peer messages in one payload round-trip through encoding and decoding', () => {
-    fc.assert(
+  it('several peer messages in one payload round-trip through encoding and decoding', async () => {
+    await fc.assert(
       fc.property(fc.array(anyPeerMessage(), { maxLength: 8 }), (messages) => {
         expect(decodePeerMessages(encodePeerMessages(messages))).toEqual(messages);
       }),
     );
   });
 
-  it('encoded peer messages can be concatenated', () => {
-    fc.assert(
+  it('encoded peer messages can be concatenated', async () => {
+    await fc.assert(
       fc.property(anyPeerMessage(), anyPeerMessage(), (firstMessage, secondMessage) => {
         const joined = Buffer.concat([
           encodePeerMessages([firstMessage]),
@@ -49,8 +49,8 @@ describe('peer messages', () => {
     );
   });
 
-  it('rejects a truncated peer message', () => {
-    fc.assert(
+  it('rejects a truncated peer message', async () => {
+    await fc.assert(
       fc.property(anyPeerMessage(), fc.nat(), (message, offset) => {
         const bytes = encodePeerMessages([message]);
         const truncated = bytes.subarray(0, 1 + (offset % (bytes.length - 1)));
@@ -59,15 +59,15 @@ describe('peer messages', () => {
     );
   });
 
-  it('decoding peer messages never throws on random or corrupted bytes', () => {
-    fc.assert(
+  it('decoding peer messages never throws on random or corrupted bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         decodePeerMessages(bytes);
         decodeHello(bytes);
       }),
       { numRuns: propertyRuns(2_000) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anyPeerMessage(), fc.nat(), fc.nat(255), (message, offset, byte) => {
         const bytes = encodePeerMessages([message]).slice();
         bytes[offset % bytes.length] = byte;
@@ -90,9 +90,9 @@ describe('peer messages', () => {
     expect(decodePeerMessages(withLength(bytes))).toBeUndefined();
   });
 
-  it('the decoder skips fields that a later release has appended to any message', () => {
+  it('the decoder skips fields that a later release has appended to any message', async () => {
     const anyExtended = fc.tuple(anyPeerMessage(), fc.uint8Array({ minLength: 1 }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyExtended, { minLength: 1, maxLength: 4 }), (extended) => {
         const parts = extended.map(([message, fields]) =>
           withLength([...encodePeerMessages([message]).subarray(4), ...fields]),
@@ -102,10 +102,10 @@ describe('peer messages', () => {
     );
   });
 
-  it('the decoder skips a message or Raft message of an unknown type, and keeps its neighbors', () => {
+  it('the decoder skips a message or Raft message of an unknown type, and keeps its neighbors', async () => {
     const anyType = fc.integer({ min: 100, max: 255 });
     const anyPrefix = anyType.chain((type) => fc.constantFrom([type], [0, type]));
-    fc.assert(
+    await fc.assert(
       fc.property(anyPeerMessage(), anyPrefix, fc.uint8Array(), (message, prefix, fields) => {
         const known = encodePeerMessages([message]);
         const payload = concat([known, withLength([...prefix, ...fields]), known]);
@@ -138,8 +138,8 @@ describe('peer messages', () => {
     expect(message?.type === 'forward' && message.batch.bytes.buffer === bytes.buffer).toBe(true);
   });
 
-  it('the size estimate of a peer message that forwards writes is at most 8 bytes below its encoded size', () => {
-    fc.assert(
+  it('the size estimate of a peer message that forwards writes is at most 8 bytes below its encoded size', async () => {
+    await fc.assert(
       fc.property(anyForward(), (message) => {
         expect(estimateBytes(message)).toBeGreaterThanOrEqual(
           encodePeerMessages([message]).length - 8,

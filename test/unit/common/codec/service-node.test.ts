@@ -1,5 +1,5 @@
 /** Tests the encoding of a service's node, which has the settings and the release state. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { withRollout } from '../../../../src/common/catalog/rollout.js';
 import { RELEASE_BYTES_MAX, SETTINGS_BYTES_MAX } from '../../../../src/common/codec/limits.js';
@@ -29,14 +29,14 @@ test('the stored format has both parts, each with its version and revision', () 
   expect(decodeServiceNode(encodeServiceNode(node))).toEqual(node);
 });
 
-test('a split with any valid weight round-trips, alone and in a rollout', () => {
+test('a split with any valid weight round-trips, alone and in a rollout', async () => {
   const weights = fc.integer({ min: 0, max: 10_000 }).map((hundredths) => hundredths / 100);
   const property = fc.property(weights, fc.string({ minLength: 1 }), (weight, seed) => {
     const rollout = { ...INITIAL_ROLLOUT, split: { ...split, value: 'a=b', weight, seed } };
     for (const release of [{ split: rollout.split }, withRollout({}, rollout)])
       expect(decodeServiceNode(toServiceData(release))).toEqual(toServiceNode(release));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('a node without settings and release state has no data, so that it can be reaped', () => {
@@ -78,11 +78,13 @@ test('each part has its own size limit', () => {
   expect(decodeSizes(1, RELEASE_BYTES_MAX)).toEqual([true, false]);
 });
 
-test('decoding never throws on arbitrary bytes or JSON', () => {
-  fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeServiceNode(bytes)));
+test('decoding never throws on arbitrary bytes or JSON', async () => {
+  await fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeServiceNode(bytes)));
   const part = fc.dictionary(
     fc.constantFrom('split', 'approved', 'rollout', 'fields'),
     fc.jsonValue(),
   );
-  fc.assert(fc.property(fc.record({ settings: part, release: part }), (it) => void decodeJson(it)));
+  await fc.assert(
+    fc.property(fc.record({ settings: part, release: part }), (it) => void decodeJson(it)),
+  );
 });

@@ -3,7 +3,7 @@
  * is ignored or rejected without throwing.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   encodeSettings,
@@ -37,8 +37,8 @@ const anySettings: fc.Arbitrary<ServiceSettings> = fc.record({
 });
 
 describe('service settings encoding', () => {
-  it('valid service settings round-trip through encoding and decoding', () => {
-    fc.assert(
+  it('valid service settings round-trip through encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anySettings, (settings) => {
         if (validateSettings(settings) !== undefined) return;
         expect(decodeSettings(encodeSettings(settings))).toEqual(settings);
@@ -76,9 +76,11 @@ describe('service settings encoding', () => {
     },
   );
 
-  it('decoding service settings never throws on arbitrary bytes or JSON', () => {
-    fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeSettings(bytes)));
-    fc.assert(fc.property(fc.jsonValue(), (value) => void decodeSettings(toJsonBytes(value))));
+  it('decoding service settings never throws on arbitrary bytes or JSON', async () => {
+    await fc.assert(fc.property(fc.uint8Array(), (bytes) => void decodeSettings(bytes)));
+    await fc.assert(
+      fc.property(fc.jsonValue(), (value) => void decodeSettings(toJsonBytes(value))),
+    );
   });
 });
 

@@ -2,7 +2,7 @@
  * Tests the rise and fall thresholds of health checks. A single result does not change the state,
  * and an instance that has never passed a check stays STARTING instead of going DOWN.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { HealthStateTracker } from '../../../../src/common/health/local/health-state.js';
 
@@ -40,13 +40,13 @@ it.each([
   expect(runChecks(results)).toEqual(states);
 });
 
-it('a health-checked instance changes to UP only after the configured number of consecutive successes, and to DOWN likewise for failures', () => {
+it('a health-checked instance changes to UP only after the configured number of consecutive successes, and to DOWN likewise for failures', async () => {
   const results = fc.array(fc.boolean(), { maxLength: 60 });
   const thresholds = fc.record({
     rise: fc.integer({ min: 1, max: 4 }),
     fall: fc.integer({ min: 1, max: 4 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(results, thresholds, (list, { rise, fall }) => {
       const tracker = createTracker(rise, fall);
       let previousState = tracker.state;

@@ -1,5 +1,5 @@
 /** Tests that the reader of probe responses does not depend on how packets split them. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { PROBE_HEAD_BYTES_MAX } from '../../../../src/common/health/limits.js';
 import { HttpResponseReader } from '../../../../src/common/health/probes/http-response-reader.js';
@@ -13,11 +13,11 @@ function read(text: string, packetBytes = Infinity, isHeadRequest = false) {
   return { isComplete, ...reader.response };
 }
 
-test('the size of the packets does not change a response', () => {
+test('the size of the packets does not change a response', async () => {
   const responses = fc.constantFrom(
     ...Object.values(SLOPPY_RESPONSES).filter(({ length }) => length < 1_000),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(responses, fc.integer({ min: 1, max: 50 }), (text, packetBytes) => {
       expect(read(text, packetBytes)).toEqual(read(text));
     }),

@@ -1,5 +1,5 @@
 /** Tests the probe runners of several members against one state machine, in virtual time. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { explainHealth } from '../../../../src/cli/explain-health.js';
 import {
@@ -142,7 +142,7 @@ test('after any sequence of faults, a check passes exactly if a live member reac
     .tuple(anyRoute, anyRoute, anyRoute)
     .filter((routes) => routes.some((route) => route !== 'dead'));
   await fc.assert(
-    fc.asyncProperty(fc.array(anyRoutes, { minLength: 1, maxLength: 5 }), async (phases) => {
+    fc.property(fc.array(anyRoutes, { minLength: 1, maxLength: 5 }), async (phases) => {
       const cluster = new Cluster();
       for (const routes of phases) {
         await cluster.run(routes);

@@ -1,5 +1,5 @@
 /** Tests the pure rules of health checks: output limits, target validation and the probe TTL. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { truncateOutput } from '../../../../src/common/health/check-output.js';
 import {
@@ -17,9 +17,9 @@ test('output of exactly the maximum size is kept, and one more byte gets a marke
   expect(truncateOutput(`${text}a`)).toHaveLength(CHECK_OUTPUT_BYTES_MAX);
 });
 
-test('truncated output fits the limit and consists of whole characters', () => {
+test('truncated output fits the limit and consists of whole characters', async () => {
   const characters = fc.array(fc.constantFrom('a', 'é', '€', '😀'), { minLength: 41 });
-  fc.assert(
+  await fc.assert(
     fc.property(characters, (list) => {
       const output = truncateOutput(list.join(''), 40);
       const kept = [...output.replace(' ... (truncated)', '')];

@@ -2,7 +2,7 @@
  * Tests "did you mean" suggestions: a typo finds the intended name, distant names are not
  * suggested, and the search is bounded.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   editDistance,
@@ -61,9 +61,9 @@ function referenceDistance(a: string, b: string): number {
 }
 
 describe('edit distance', () => {
-  it('the bounded edit distance matches the reference implementation when within the limit', () => {
+  it('the bounded edit distance matches the reference implementation when within the limit', async () => {
     const word = fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(word, word, fc.integer({ min: 0, max: 4 }), (a, b, limit) => {
         const expectedDistance = referenceDistance(a, b);
         expect(editDistance(a, b, limit)).toBe(

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   childPath,
@@ -101,8 +101,8 @@ describe('the order of paths', () => {
     .filter((text) => validateName(text) === undefined);
   const path = fc.array(name, { maxLength: 5 }).map((names) => `/${names.join('/')}`);
 
-  it('names sort by their UTF-8 bytes', () => {
-    fc.assert(
+  it('names sort by their UTF-8 bytes', async () => {
+    await fc.assert(
       fc.property(name, name, (a, b) => {
         expect(Math.sign(compareNames(a, b))).toBe(
           Math.sign(Buffer.compare(Buffer.from(a), Buffer.from(b))),
@@ -111,7 +111,7 @@ describe('the order of paths', () => {
     );
   });
 
-  it('paths sort segment by segment', () => {
+  it('paths sort segment by segment', async () => {
     const compareBySegments = (a: string, b: string): number => {
       const [x, y] = [a, b].map((p) => (p === '/' ? [] : p.slice(1).split('/')));
       for (let i = 0; i < Math.min(x!.length, y!.length); i++) {
@@ -120,7 +120,7 @@ describe('the order of paths', () => {
       }
       return x!.length - y!.length;
     };
-    fc.assert(
+    await fc.assert(
       fc.property(path, path, (a, b) => {
         expect(Math.sign(comparePaths(a, b))).toBe(Math.sign(compareBySegments(a, b)));
       }),

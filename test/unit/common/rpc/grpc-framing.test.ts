@@ -1,15 +1,15 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { frameMessage, MessageReader } from '../../../../src/common/rpc/grpc-framing.js';
 
 const MAX_MESSAGE_BYTES = 300;
 
-test('the gRPC message reader yields the same messages however the bytes are chunked', () => {
+test('the gRPC message reader yields the same messages however the bytes are chunked', async () => {
   const message = fc
     .uint8Array({ maxLength: MAX_MESSAGE_BYTES })
     .map((bytes) => Buffer.from(bytes));
   const sizes = fc.array(fc.integer({ min: 1, max: 200 }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(message, { maxLength: 8 }), sizes, (messages, chunkSizes) => {
       const bytes = Buffer.concat(messages.map(frameMessage));
       const reader = new MessageReader(MAX_MESSAGE_BYTES);

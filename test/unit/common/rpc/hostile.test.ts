@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Messages } from '../../../../src/common/gen/index.js';
 import { listMessageTypes } from '../../../../src/common/rpc/protobuf-schema.js';
@@ -8,8 +8,8 @@ import { propertyRuns } from '../../../support/runner/property-runs.js';
 const MESSAGE_NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof Messages);
 
 describe('decoding malicious protobuf input', () => {
-  it('decoding random bytes gives a message or an error, and never reads beyond the input', () => {
-    fc.assert(
+  it('decoding random bytes gives a message or an error, and never reads beyond the input', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(...MESSAGE_NAMES),
         fc.uint8Array({ maxLength: 200 }),

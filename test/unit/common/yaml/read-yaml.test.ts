@@ -1,5 +1,5 @@
 /** Tests the YAML reader: that it agrees with the library, and its limits. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Composer, parse, parseAllDocuments, stringify } from 'yaml';
 import { InvalidFileError } from '../../../../src/common/lib/file-text.js';
@@ -14,7 +14,7 @@ const read = (text: string) => Array.from(readYamlDocuments(text), ({ value }) =
 const errorAt = (line: number, text: string) =>
   expect.objectContaining({ line, message: expect.stringContaining(text) });
 
-test('any tree of text is read back as it was written, with any line ends', () => {
+test('any tree of text is read back as it was written, with any line ends', async () => {
   const text = fc.oneof(
     fc.string({ unit: 'grapheme' }),
     fc.constantFrom('null', '~', '1.10', 'true', 'a\nb\n', 'a\rb', '\0', '<<'),
@@ -27,7 +27,7 @@ test('any tree of text is read back as it was written, with any line ends', () =
       fc.dictionary(text, tie('tree'), { maxKeys: 3 }),
     ),
   }));
-  fc.assert(
+  await fc.assert(
     fc.property(tree, fc.constantFrom('\n', '\r\n', '\r'), (value, lineEnd) => {
       // The second use of a list or map becomes an alias.
       const source = stringify([value, value]);
@@ -36,10 +36,10 @@ test('any tree of text is read back as it was written, with any line ends', () =
   );
 });
 
-test('any sequence of tokens is valid YAML, or gives an InvalidFileError with a line', () => {
+test('any sequence of tokens is valid YAML, or gives an InvalidFileError with a line', async () => {
   const tokens =
     'a|: |:|- |? |[|]|{|}|,|&x |*x|!!str |!x |\n|  |\t|"|#|---\n|...\n|%YAML 1.1\n|>|~';
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...tokens.split('|'))), (parts) => {
       const text = parts.join('');
       try {

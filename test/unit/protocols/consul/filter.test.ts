@@ -1,5 +1,5 @@
 /** Tests Consul's filter expressions. The results are those of Consul 1.7.3, where it has one. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseFilter } from '../../../../src/protocols/consul/filter/filter.js';
 import { HEALTH_ENTRY_SELECTORS } from '../../../../src/protocols/consul/filter/selectors.js';
@@ -110,11 +110,11 @@ test('two filters in one request are rejected, because one would be ignored', ()
   expect(() => parseFilter(query, HEALTH_ENTRY_SELECTORS)).toThrow(errorWith('INVALID_ARGUMENT'));
 });
 
-test('any sequence of tokens is either evaluated or rejected as an invalid argument', () => {
+test('any sequence of tokens is either evaluated or rejected as an invalid argument', async () => {
   const selectors = 'Service.ID Service.Tags Service.Meta Checks Checks.Status Service.Port';
   const tokens = `${selectors} == != in not contains is empty and or ( ) [ ] . " \` \\ 1 a "a"`;
   const texts = fc.array(fc.constantFrom(...tokens.split(' ')), { maxLength: 7 });
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (words) => {
       try {
         parse(words.join(' ')).matches(ENTRIES[0]!);

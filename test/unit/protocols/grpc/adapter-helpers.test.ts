@@ -175,6 +175,27 @@ describe('register requests', () => {
     });
   });
 
+  // Clients in Go, Java and Python do not send a field that has its default value.
+  it.each(
+    Object.entries({
+      service: '',
+      id: '',
+      address: '',
+      port: 0,
+      protocol: '',
+      basePath: '',
+      zone: '',
+      host: '',
+      state: 0,
+      registeredAt: 0,
+    }),
+  )('a register request without %s equals one with its default value', (name, value) => {
+    const [omitted, explicit] = [undefined, value].map((field) =>
+      toInstanceSpec(makeRequest({ [name]: field }), caller, true),
+    );
+    expect(omitted).toEqual(explicit);
+  });
+
   it('rejects a register request with a missing or invalid port, an unknown state or an invalid service name', () => {
     for (const invalidFields of [
       { port: 0 },

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Messages } from '../../../../src/common/gen/index.js';
 import type { TreeEvent } from '../../../../src/common/model/event.js';
@@ -111,8 +111,8 @@ function expectSameMessage<Name extends keyof Messages>(
 }
 
 describe('hand-written protobuf encoders', () => {
-  it('the fast encoders for unary responses match the generic protobuf encoder', () => {
-    fc.assert(
+  it('the fast encoders for unary responses match the generic protobuf encoder', async () => {
+    await fc.assert(
       fc.property(node, revision, (treeNode, atRevision) => {
         const { path, stat: nodeStat } = treeNode;
         const message = toStatMessage(nodeStat);
@@ -142,8 +142,8 @@ describe('hand-written protobuf encoders', () => {
     );
   });
 
-  it('the fast encoder for watch events matches the generic protobuf encoder', () => {
-    fc.assert(
+  it('the fast encoder for watch events matches the generic protobuf encoder', async () => {
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 20 }), revision, (events, atRevision) => {
         const batch = { revision: atRevision, events };
         const encodedBytes = encodeMessage(writeWatchEvents, batch);
@@ -160,8 +160,8 @@ describe('hand-written protobuf encoders', () => {
 });
 
 describe('stream frames', () => {
-  it('stream frames encode responses the same way as the generic protobuf encoder', () => {
-    fc.assert(
+  it('stream frames encode responses the same way as the generic protobuf encoder', async () => {
+    await fc.assert(
       fc.property(node, revision, uint53Arbitrary, (treeNode, atRevision, id) => {
         const frames = new StreamFrames();
         frames.addSet(id, { type: 'set', stat: treeNode.stat }, atRevision);

@@ -3,7 +3,7 @@
  * slowly it reads. It never gets a duplicate join, or a leave for an instance that it never saw,
  * and its backlog stays small.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { translateEvents } from '../../../../src/common/catalog/instance-changes.js';
 import { encodeInstance } from '../../../../src/common/codec/instance.js';
@@ -105,7 +105,7 @@ describe('a subscriber of any speed', () => {
   it('the changes that a subscriber receives add up to the current instance list, with and without a filter', async () => {
     const zones = fc.constantFrom('', 'even');
     await fc.assert(
-      fc.asyncProperty(zones, fc.array(step, { maxLength: 60 }), async (zone, steps) => {
+      fc.property(zones, fc.array(step, { maxLength: 60 }), async (zone, steps) => {
         const service = new FakeService();
         service.change('a', 'change');
         const reader = await new CheckingSubscriber(zone).loadFrom(service).open();

@@ -4,7 +4,7 @@ import type { ServerResponse } from 'node:http';
 import { PassThrough } from 'node:stream';
 import { text as readText } from 'node:stream/consumers';
 import { gunzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { systemTime } from '../../../../src/common/lib/time/system-clock.js';
 import { runInSlices, TIME_SLICE_MS } from '../../../../src/common/lib/time/time-slicing.js';
@@ -22,7 +22,7 @@ test('any mix of text and cached parts, empty or large, is joined and compressed
     .tuple(fc.string({ unit: 'grapheme', maxLength: 4 }), fc.constantFrom(0, 1, 127, 128, 40_000))
     .map(([unit, count]) => unit.repeat(count));
   const items = fc.array(fc.record({ text, isCached: fc.boolean() }));
-  const property = fc.asyncProperty(items, async (list) => {
+  const property = fc.property(items, async (list) => {
     const serialize = (item: (typeof list)[number]) =>
       item.isCached ? cachePart(item, 'test', () => ['', item.text]) : item.text;
     const expected = list.flatMap((item) => item.text || []).join();

@@ -1,5 +1,5 @@
 /** Tests how unfinished responses count against the send buffer budget. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { SharedBudget } from '../../../../src/common/admission/fair-share.js';
 import { isRollcallError } from '../../../../src/common/model/errors.js';
@@ -10,7 +10,7 @@ import { createLease } from '../../../support/protocols/response-lease.js';
 
 const MIB = 2 ** 20;
 
-test('any use stays within the budget, and closing all leases frees all of it', () => {
+test('any use stays within the budget, and closing all leases frees all of it', async () => {
   const bodies = [0.01, 1, 1, 7, 12, 100].map((size) => ({ storedBytes: Math.ceil(size * MIB) }));
   const action = fc.constantFrom('reserve', 'hold', 'hold', 'clear', 'close');
   const steps = fc.array(fc.tuple(fc.nat(9), action, fc.constantFrom(...bodies)), {
@@ -33,7 +33,7 @@ test('any use stays within the budget, and closing all leases frees all of it', 
       0, 0, 0,
     ]);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('one body larger than the budget is served beside others, until its client stalls', () => {

@@ -1,5 +1,5 @@
 /** Tests that member reports from different moments of a failover give one consistent status. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isFollowingLeader } from '../../../../src/common/format/member-health.js';
 import { combineReports } from '../../../../src/protocols/http/ui/member-reports.js';
@@ -9,9 +9,9 @@ const NAMES = ['r1', 'r2', 'r3'];
 /** The state of a member at some moment of a history in which each term has one leader. */
 const moment = fc.record({ term: fc.nat(3), knowsLeader: fc.boolean(), hasQuorum: fc.boolean() });
 
-test('whenever each member last reported, one at most leads, and only its term follows it', () => {
+test('whenever each member last reported, one at most leads, and only its term follows it', async () => {
   const leaders = fc.array(fc.constantFrom(...NAMES), { minLength: 4, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(leaders, fc.tuple(moment, moment, moment), (leaderByTerm, moments) => {
       const reports = moments.map(({ term, knowsLeader, hasQuorum }, i) => {
         const leader = knowsLeader ? leaderByTerm[term] : undefined;

@@ -1,5 +1,5 @@
 /** Tests that a watch agrees with a new one after any changes of ACLs (guarantee W11). */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { WatchScope, WatchStart } from '../../../../src/server/member/member-api.js';
 import { create, set } from '../../../support/state/driver.js';
@@ -45,7 +45,7 @@ function createWatcher(solo, path: string, scope: WatchScope, identities: string
   return watcher;
 }
 
-it('a live or resumed watch has what a new watch gets, after any changes of ACLs and data', () => {
+it('a live or resumed watch has what a new watch gets, after any changes of ACLs and data', async () => {
   const step = fc.record({
     action: fc.constantFrom('hide', 'open', 'write', 'disconnect', 'compare'),
     path: fc.constantFrom(...PATHS),
@@ -71,7 +71,7 @@ it('a live or resumed watch has what a new watch gets, after any changes of ACLs
     }
     compare();
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
 
 it('a new ACL causes no resync outside its scope, or for a client whose access is unchanged', () => {

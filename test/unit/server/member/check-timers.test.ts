@@ -81,7 +81,7 @@ class Leader {
   }
 
   advance(ms: number, stepMs = TICK_MS): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       this.nowMs += stepMs;
       this.duties.tick();
       this.flush();

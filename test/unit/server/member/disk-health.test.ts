@@ -21,7 +21,7 @@ class FakeDisk {
   #probeEndsMs: number | undefined;
 
   pass(ms: number): this {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       this.nowMs += TICK_MS;
       this.health.tick(this.nowMs);
       if (this.#probeEndsMs !== undefined && this.nowMs >= this.#probeEndsMs) {

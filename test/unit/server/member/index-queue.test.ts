@@ -2,20 +2,20 @@
  * Tests the min-heap of pending reads against a sorted list: it always yields the read with the
  * lowest log index, and loses no item.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Slot } from '../../../../src/server/member/clients/connection.js';
 import { ReadIndexHeap } from '../../../../src/server/member/clients/read-scheduler.js';
 
 const slot = (index: number) => ({ index }) as Slot;
 
-test('the heap of pending reads, ordered by log index, matches a sorted list under random operations', () => {
+test('the heap of pending reads, ordered by log index, matches a sorted list under random operations', async () => {
   const step = fc.oneof(
     fc.record({ type: fc.constant('push' as const), index: fc.nat(50) }),
     fc.record({ type: fc.constant('take' as const), index: fc.nat(50) }),
     fc.record({ type: fc.constant('keep' as const), index: fc.nat(50) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const queue = new ReadIndexHeap();
       let model: number[] = [];

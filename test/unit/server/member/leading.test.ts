@@ -58,7 +58,7 @@ class LeaderFixture {
   }
 
   advance(ms: number): void {
-    for (const end = this.nowMs + ms; this.nowMs < end; ) {
+    for (const end = this.nowMs + ms; this.nowMs < end;) {
       this.nowMs += 100;
       this.leaderDuties.tick();
       this.runIteration();

@@ -57,7 +57,7 @@ function setUp() {
   } as unknown as MembershipChangesDeps;
   const changes = new MemberChanges(member('r1').id, deps, { silentMs: UNREACHABLE_MS });
   const advance = (ms: number, activeIds: readonly string[]): void => {
-    for (const untilMs = clock.nowMs + ms; clock.nowMs < untilMs; ) {
+    for (const untilMs = clock.nowMs + ms; clock.nowMs < untilMs;) {
       clock.nowMs += TICK_MS;
       for (const id of activeIds) lastContactMs.set(id, clock.nowMs);
       changes.tick(clock.nowMs);

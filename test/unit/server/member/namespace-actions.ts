@@ -2,7 +2,7 @@
  * Arbitraries for the actions of a client in a namespace, and a normalized form of what the client
  * received, for comparison with another client.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { CommandBody, TreeOperation } from '../../../../src/common/model/command.js';
 import type { NameList } from '../../../../src/common/model/node.js';
 import type { SessionInfo } from '../../../../src/common/model/session.js';

@@ -1,6 +1,6 @@
 /** Tests that the index of omitted instances agrees with the routing rule after any change. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { effectiveEndpoints } from '../../../../src/common/catalog/routing.js';
 import { getVersionPolicy } from '../../../../src/common/catalog/version-policy.js';
@@ -64,7 +64,7 @@ function listWithoutTraffic({ tree }: Driver): string[] {
   return instances.map(({ id }) => id).filter((id) => !endpoints.some((it) => it.id === id));
 }
 
-test('the index omits exactly the instances without traffic, reports each change, and equals a new one', () => {
+test('the index omits exactly the instances without traffic, reports each change, and equals a new one', async () => {
   const property = (steps: Step[]) => {
     const driver = new Driver();
     driver.checksInvariants = false;
@@ -90,5 +90,5 @@ test('the index omits exactly the instances without traffic, reports each change
       if (changed.length > 0) expect(kept!.revision).toBe(driver.tree.revision);
     }
   };
-  fc.assert(fc.property(fc.array(step, { size: 'medium' }), property), { numRuns: 40 });
+  await fc.assert(fc.property(fc.array(step, { size: 'medium' }), property), { numRuns: 40 });
 });

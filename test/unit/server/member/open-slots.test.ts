@@ -1,14 +1,14 @@
 /** Property test that compares the list of open requests with a plain array as the model. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { PendingSlotList } from '../../../../src/server/member/clients/read-scheduler.js';
 import { createStandaloneConnection } from './support.js';
 
-it('the list of pending requests keeps insertion order, even when requests are deleted during iteration', () => {
+it('the list of pending requests keeps insertion order, even when requests are deleted during iteration', async () => {
   const stepsArbitrary = fc.array(
     fc.record({ act: fc.constantFrom('add', 'add', 'delete', 'sweep'), at: fc.nat() }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(stepsArbitrary, (steps) => {
       const { connection } = createStandaloneConnection();
       const list = new PendingSlotList();

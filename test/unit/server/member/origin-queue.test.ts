@@ -2,7 +2,7 @@
  * Tests `OriginQueue`, the queue of writes that a member forwards to the leader. Every numbered
  * write must arrive exactly once and in order, however often sending restarts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeCommand, encodeBody } from '../../../../src/common/codec/command.js';
 import { FIRST_VERSION } from '../../../../src/common/model/cluster-version.js';
@@ -152,8 +152,8 @@ describe('OriginQueue under random sequences of add, send, apply and rewind', ()
     fc.record({ type: fc.constant('rewind' as const), n: fc.integer({ min: 0, max: 12 }) }),
   );
 
-  it('a leader that accepts forwarded writes only in sequence eventually receives every write, despite random resends', () => {
-    fc.assert(
+  it('a leader that accepts forwarded writes only in sequence eventually receives every write, despite random resends', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const fixture = new Fixture();
         let next = 1;

@@ -79,7 +79,7 @@ describe('node listing queries', () => {
     for (const path of ['/a', '/a/b', '/a/b/c', '/a/d'])
       driver.apply(create(path, { data: new Uint8Array(3) }));
     const seen: string[] = [];
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const query = { type: 'subtree', path: '/a', after, limit: 2, withData: false } as const;
       const { nodes, more } = runQuery<'nodes'>(query);
       for (const { path, data } of nodes!) {
@@ -98,7 +98,7 @@ describe('node listing queries', () => {
     for (const id of instanceIds) driver.apply(register('web', id, { isStatic: true }));
     const query = { type: 'instances', service: 'web', limit: 2 } as const;
     const seen: string[] = [];
-    for (let after: { createRevision: never; ordinal: number } | undefined; ; ) {
+    for (let after: { createRevision: never; ordinal: number } | undefined; ;) {
       const { nodes, more } = runQuery<'nodes'>({ ...query, after });
       seen.push(...nodes!.map(({ path }) => path.slice('/services/web/'.length)));
       if (!more) break;

@@ -1,5 +1,5 @@
 /** Tests that the work which a quiet member leaves out would have had no effect. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { DEFAULT_TUNING } from '../../../../src/server/member/tuning-parameters.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';
@@ -43,9 +43,9 @@ function run(schedule, skipsTicks) {
   return { received, tickCount };
 }
 
-it('a follower that skips session ticks sends its clients the same messages at the same times', () => {
+it('a follower that skips session ticks sends its clients the same messages at the same times', async () => {
   const step = fc.tuple(fc.constantFrom(...Object.keys(ACTIONS)), fc.integer({ min: 1, max: 20 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 4, maxLength: 8 }), (schedule) => {
       expect(run(schedule, true).received).toEqual(run(schedule, false).received);
     }),

@@ -2,7 +2,7 @@
  * Tests the leader's session expiry timers (guarantees, section 5 and 6): a session never expires
  * early, a silent session always expires, and a mass disconnect does not end sessions by mistake.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asRevision, asSessionId } from '../../../../src/common/model/id-types.js';
 import {
@@ -405,9 +405,9 @@ class ReferenceModel {
 }
 
 describe('expiry timers under random operations', () => {
-  it('no session becomes due early, and every session without heartbeats eventually becomes due', () => {
+  it('no session becomes due early, and every session without heartbeats eventually becomes due', async () => {
     const steps = fc.array(step, { maxLength: 80 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (stepList) => {
         const model = new ReferenceModel();
         for (const nextStep of stepList) model.applyStep(nextStep);

@@ -2,7 +2,7 @@
  * Model-based test of the watch hub: for any sequence of operations, no event is missed or
  * delivered twice.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { CommandBody } from '../../../../src/common/model/command.js';
 import type { TreeEvent } from '../../../../src/common/model/event.js';
@@ -82,9 +82,9 @@ function toCommand(type: string, which: number): CommandBody | undefined {
 }
 
 describe('watch hub under random writes, backpressure and watch restarts', () => {
-  it('every watcher receives each event exactly once and in order, or gets a resync snapshot', () => {
+  it('every watcher receives each event exactly once and in order, or gets a resync snapshot', async () => {
     const history = fc.constantFrom(2, 5, 1_000);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), history, (steps, historyEventsMax) => {
         const fixture = new WatchFixture(historyEventsMax);
         const allEvents: TreeEvent[] = [];

@@ -3,7 +3,7 @@
  * revisions arrive in one order, no event is lost silently, and nothing is buffered for a client
  * that does not read.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../../src/common/model/limits.js';
 import type { Delivery } from '../../../../src/server/member/member-api.js';
@@ -100,8 +100,8 @@ describe('the watches of one connection under random writes and backpressure', (
   const step = fc.constantFrom('/a', '/a/b', '/c', 'block', 'drain', 'flush', 'flush');
   const history = fc.constantFrom(3, 8, 1_000);
 
-  it("a connection's watches share one revision order, and each gets every event or a resync snapshot", () => {
-    fc.assert(
+  it("a connection's watches share one revision order, and each gets every event or a resync snapshot", async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), history, (steps, historyEventsMax) => {
         const fixture = new WatchFixture(historyEventsMax);
         fixture.applyAndPublish(create('/a'), create('/a/b'), create('/c'));

@@ -2,7 +2,7 @@
  * Differential tests: compares each optimized Raft routine with a naive reference implementation on
  * random inputs.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../../src/common/model/id-types.js';
 import type { LogBatch } from '../../../../src/common/model/raft-log.js';
@@ -16,8 +16,8 @@ import {
 } from '../../../support/raft/entries.js';
 
 describe('quorumValue', () => {
-  it('quorumValue returns the highest value that a majority has reached', () => {
-    fc.assert(
+  it('quorumValue returns the highest value that a majority has reached', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(9), { minLength: 1, maxLength: 9 }), (values) => {
         const countAtLeast = (value: number) => values.filter((v) => v >= value).length;
         const candidates = values.filter((value) => countAtLeast(value) * 2 > values.length);
@@ -34,9 +34,9 @@ describe('quorumValue', () => {
 });
 
 describe('voteResult', () => {
-  it('voteResult is won with a majority, pending while a majority is still possible, and lost otherwise', () => {
+  it('voteResult is won with a majority, pending while a majority is still possible, and lost otherwise', async () => {
     const anyVote = fc.constantFrom(true, false, undefined);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyVote, { minLength: 1, maxLength: 9 }), (ballots) => {
         const voters = ballots.map((_, i) => toMemberId(`m${i}`));
         const votes = new Map(
@@ -123,8 +123,8 @@ function buildLogs(steps: readonly Step[]): { log: RaftLog; reference: Reference
 const anySteps = fc.array(anyStep, { minLength: 1, maxLength: 25 });
 
 describe('RaftLog', () => {
-  it('RaftLog holds the same entries as a plain array after random appends, truncations and trims', () => {
-    fc.assert(
+  it('RaftLog holds the same entries as a plain array after random appends, truncations and trims', async () => {
+    await fc.assert(
       fc.property(anySteps, fc.nat(60), fc.nat(20), (steps, from, length) => {
         const { log, reference } = buildLogs(steps);
         expect([log.lastIndex, log.trimmed]).toEqual([reference.last, reference.trimmed]);
@@ -142,8 +142,8 @@ describe('RaftLog', () => {
     );
   });
 
-  it('the Raft log finds the last entry at or below a given term, as a linear backward search does', () => {
-    fc.assert(
+  it('the Raft log finds the last entry at or below a given term, as a linear backward search does', async () => {
+    await fc.assert(
       fc.property(anySteps, fc.nat(60), fc.nat(20), (steps, index, term) => {
         const { log, reference } = buildLogs(steps);
         let expected = Math.min(index, reference.last);
@@ -155,8 +155,8 @@ describe('RaftLog', () => {
     );
   });
 
-  it('the first conflicting index between two Raft logs matches an entry-by-entry comparison', () => {
-    fc.assert(
+  it('the first conflicting index between two Raft logs matches an entry-by-entry comparison', async () => {
+    await fc.assert(
       fc.property(anySteps, anySteps, (localSteps, remoteSteps) => {
         const { log, reference } = buildLogs(localSteps);
         const remoteLog = buildLogs(remoteSteps.filter((step) => step.kind !== 'trim')).log;
@@ -171,8 +171,8 @@ describe('RaftLog', () => {
     );
   });
 
-  it('successive size-limited reads of the Raft log add up to the entire log', () => {
-    fc.assert(
+  it('successive size-limited reads of the Raft log add up to the entire log', async () => {
+    await fc.assert(
       fc.property(anySteps, fc.integer({ min: 1, max: 120 }), (steps, bytesMax) => {
         const { log, reference } = buildLogs(steps);
         const batchesRead: LogBatch[] = [];

@@ -7,7 +7,7 @@
  * Uniformly random faults rarely hit the few steps after an election or a commit, in which a log is
  * only partly replicated or durable. Each walk therefore draws a schedule that may aim at them.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../../src/common/lib/environment.js';
 import type { RaftMessage } from '../../../../src/common/model/raft-messages.js';
@@ -277,9 +277,9 @@ function runRandomWalk(size: number, seed: number): void {
 describe('Raft under random message reordering, loss, crashes and slow disks', () => {
   it.each([3, 5])(
     '%d Raft members never disagree under random faults, and converge once the faults are healed',
-    (size) => {
+    async (size) => {
       const anySeed = fc.integer({ min: 1, max: 2 ** 30 });
-      fc.assert(
+      await fc.assert(
         fc.property(anySeed, (seed) => runRandomWalk(size, seed)),
         { numRuns: propertyRuns(size === 3 ? 150 : 40) },
       );

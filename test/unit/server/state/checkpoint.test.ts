@@ -3,7 +3,7 @@
  * while it is being encoded, and that a tree loaded from it is indistinguishable from one that
  * applied every entry.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Row } from '../../../../src/common/codec/checkpoint-row.js';
 import { asRevision, type Revision } from '../../../../src/common/model/id-types.js';
@@ -95,8 +95,8 @@ function uncheckedDriver(tree = new Tree()): Driver {
 }
 
 describe('a tree loaded from a checkpoint', () => {
-  it("a tree loaded from a checkpoint has the original's digest and applies later entries identically", () => {
-    fc.assert(
+  it("a tree loaded from a checkpoint has the original's digest and applies later entries identically", async () => {
+    await fc.assert(
       fc.property(anyWideScript, fc.nat(), (script, splitSeed) => {
         const index = splitSeed % script.length;
         const original = uncheckedDriver();
@@ -119,8 +119,8 @@ describe('a tree loaded from a checkpoint', () => {
     );
   });
 
-  it('a checkpoint written in slices, with entries applied in between, loads to the state of its revision', () => {
-    fc.assert(
+  it('a checkpoint written in slices, with entries applied in between, loads to the state of its revision', async () => {
+    await fc.assert(
       fc.property(anyWideScript, fc.array(fc.nat(5), { minLength: 5 }), (script, pauses) => {
         const driver = uncheckedDriver();
         const store = new RowStoreFake();

@@ -1,5 +1,5 @@
 /** Compares the ordered child list with a plain sorted array as the reference model. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NameList } from '../../../../src/common/model/node.js';
 import { ChildList } from '../../../../src/server/state/child-list.js';
@@ -28,9 +28,9 @@ function walk(list: ChildList<Child>, from = ''): string[] {
 }
 
 describe('ChildList', () => {
-  it('a child list stays sorted after any sequence of inserts and removals', () => {
+  it('a child list stays sorted after any sequence of inserts and removals', async () => {
     const action = fc.record({ name: fc.integer({ min: 0, max: 3000 }), isInsert: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(action, { maxLength: 3000, size: 'max' }),
         fc.nat(3000),

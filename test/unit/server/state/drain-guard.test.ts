@@ -1,6 +1,6 @@
 /** Tests the guard against draining the last capacity of a service, and its dry run. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { alwaysReceivesTraffic, route } from '../../../../src/common/catalog/routing.js';
 import {
@@ -99,7 +99,7 @@ it('of two drains that together would empty a service, the second is rejected', 
     }
 });
 
-it('routing selects every instance for which the guard stops reading the others', () => {
+it('routing selects every instance for which the guard stops reading the others', async () => {
   const anyInstance = fc
     .record({
       state: fc.constantFrom('UP', 'DOWN' as const),
@@ -124,5 +124,5 @@ it('routing selects every instance for which the guard stops reading the others'
     const { endpoints } = route(instances, { split });
     return instances.every((it) => !alwaysReceivesTraffic(it, { split }) || endpoints.includes(it));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

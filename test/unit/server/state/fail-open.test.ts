@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeSettings } from '../../../../src/common/codec/service-settings.js';
 import type { CommandBody } from '../../../../src/common/model/command.js';
@@ -83,8 +83,8 @@ function listExpected(driver: Driver, passed: ReadonlySet<string>): string[] {
   return healthy.length === 0 || share < minimumHealthy ? [...healthy, ...failing].sort() : healthy;
 }
 
-test('the served instances follow the rule, with one event each, also on a member that restarts', () => {
-  fc.assert(
+test('the served instances follow the rule, with one event each, also on a member that restarts', async () => {
+  await fc.assert(
     fc.property(
       fc.array(anyCommand, { maxLength: 30, size: 'max' }),
       fc.nat(30),

@@ -1,6 +1,6 @@
 /** Tests the fallback where failed checks meet timeouts, versions and drains. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { route } from '../../../../src/common/catalog/routing.js';
 import { getVersionPolicy } from '../../../../src/common/catalog/version-policy.js';
@@ -174,7 +174,7 @@ const STEPS = {
 } satisfies Record<string, (service: Service, id: string) => unknown>;
 
 // The driver also compares the counts with rebuilt ones after every entry.
-test('a member that rebuilds its counts from a checkpoint decides as one that kept them', () => {
+test('a member that rebuilds its counts from a checkpoint decides as one that kept them', async () => {
   const names = Object.keys(STEPS) as (keyof typeof STEPS)[];
   const anyStep = fc.tuple(fc.constantFrom(...names), fc.constantFrom(...'abx'));
   const anySteps = fc.array(anyStep, { maxLength: 40, size: 'max' });
@@ -190,5 +190,5 @@ test('a member that rebuilds its counts from a checkpoint decides as one that ke
       expect(members[1].tree.digest()).toEqual(members[0].tree.digest());
     }
   });
-  fc.assert(property, { numRuns: propertyRuns(50) });
+  await fc.assert(property, { numRuns: propertyRuns(50) });
 });

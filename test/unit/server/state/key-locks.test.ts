@@ -1,5 +1,5 @@
 /** Tests lock sessions in the state machine: their ties, restarts, restores and rollbacks. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { asRevision, asTerm } from '../../../../src/common/model/id-types.js';
 import { RESTORE_LOCK_DELAY_MS } from '../../../../src/common/model/key-locks.js';
@@ -77,7 +77,7 @@ test.for(['restore', 'recover'] as const)(
   },
 );
 
-test('any sequence of commands keeps the invariants, and a rejected one changes nothing', () => {
+test('any sequence of commands keeps the invariants, and a rejected one changes nothing', async () => {
   const path = fc.constantFrom('/kv/x', '/kv/x/y', '/kv/z');
   const uuid = fc.constantFrom('a', 'b');
   const fields = fc.record({
@@ -95,7 +95,7 @@ test('any sequence of commands keeps the invariants, and a rejected one changes 
     path.map((key) => ({ ...set(key), data: NULL_DATA })),
     fc.nat(4),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(command, { minLength: 20 }), (commands) => {
       const { driver } = setUp();
       for (const body of commands) {

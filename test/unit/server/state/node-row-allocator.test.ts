@@ -2,7 +2,7 @@
  * Tests the row store, which packs node values into shared buffers (slabs): each value keeps its
  * bytes, and deleted rows do not keep mostly empty slabs in memory.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   bytesInSlab,
@@ -43,8 +43,8 @@ const action = fc.record({
   type: fc.constantFrom('put', 'put', 'put', 'remove'),
 });
 
-it('the row store returns the latest value of each row, and buffers returned earlier are never modified', () => {
-  fc.assert(
+it('the row store returns the latest value of each row, and buffers returned earlier are never modified', async () => {
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 1500, size: 'max' }), (actions) => {
       const store = new RowStore();
       const holders = new Map<number, FakeRowHolder>();

@@ -1,5 +1,5 @@
 /** Tests that an instance that returns from a drain waits for new results of its checks. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../../src/common/codec/command.js';
 import { decodeInstance, encodeInstance } from '../../../../src/common/codec/instance.js';
@@ -35,14 +35,14 @@ function start(...checks: CheckSpec[]): Driver {
   return driver;
 }
 
-test('an instance is UP exactly if no drain covers it, and each repeated check has passed since the last', () => {
+test('an instance is UP exactly if no drain covers it, and each repeated check has passed since the last', async () => {
   const anyReport = fc.record({
     id: fc.constantFrom('x', 'y', 'ttl'),
     status: fc.constantFrom<CheckStatus>('passing', 'passing', 'warning', 'critical'),
     isCurrent: fc.boolean(),
   });
   const anyAction = fc.constantFrom('drain', 'undrain', 'expire', 'drainHost', 'undrainHost');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.oneof(anyReport, anyAction), { maxLength: 30, size: 'max' }),
       fc.nat(30),

@@ -2,7 +2,7 @@
  * Compares the production tree with a simple reference model over random command sequences,
  * checking every invariant after each step.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../src/common/model/command.js';
 import { asRevision } from '../../../../src/common/model/id-types.js';
@@ -13,8 +13,8 @@ import { anyScript } from './script-generators.js';
 
 const NO_LIMITS = { limit: 1e6, bytesMax: 1e9 };
 
-it('the tree gives the same outcomes and final state as the reference model for random commands', () => {
-  fc.assert(
+it('the tree gives the same outcomes and final state as the reference model for random commands', async () => {
+  await fc.assert(
     fc.property(anyScript, (script) => {
       const driver = new Driver();
       const reference = new ReferenceTree();

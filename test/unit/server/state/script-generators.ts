@@ -2,7 +2,7 @@
  * fast-check generators of random command sequences. They use few paths, sessions and ids, so that
  * the commands often interact.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type {
   AdvanceCounters,
   CommandBody,

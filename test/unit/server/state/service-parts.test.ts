@@ -2,7 +2,7 @@
  * Tests that the settings and the release state of a service are written independently: no write of
  * one changes the other or conflicts with it, and a compare-and-set misses no write of its own part.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { promote, rollBack, withRollout } from '../../../../src/common/catalog/rollout.js';
 import { encodeSettings } from '../../../../src/common/codec/service-settings.js';
@@ -98,7 +98,7 @@ class Service {
   }
 }
 
-test('in any order of writes, each part has the value of its own last write', () => {
+test('in any order of writes, each part has the value of its own last write', async () => {
   const property = fc.property(fc.array(anyStep, { maxLength: 30, size: 'max' }), (steps) => {
     const service = new Service();
     const { tree } = service.driver;
@@ -114,7 +114,7 @@ test('in any order of writes, each part has the value of its own last write', ()
     }
     expect(reload(tree).settings('web')).toEqual(tree.settings('web'));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('of two writes that both expect a service without settings, the second fails', () => {

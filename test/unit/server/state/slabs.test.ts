@@ -2,7 +2,7 @@
  * Tests slabs, the shared buffers that hold node values, while values are added, changed and
  * removed: each value keeps its bytes, and each slab counts its live bytes correctly.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   bytesInSlab,
@@ -32,8 +32,8 @@ const step = fc.record({
   length: fc.constantFrom(0, 1, 500, 2_000, 2_048, 2_049),
 });
 
-it("after random puts and removals, every value is intact and every slab's live byte count is correct", () => {
-  fc.assert(
+it("after random puts and removals, every value is intact and every slab's live byte count is correct", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
       const store = new RowStore();
       const holders: FilledRowHolder[] = [];

@@ -2,7 +2,7 @@
  * Tests transactions: they are atomic, take effect at one revision, and evaluate their guards first
  * (guarantees, section 10).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { validateBody } from '../../../../src/common/codec/command.js';
 import type {
@@ -169,8 +169,8 @@ describe('atomicity', () => {
     path.map((p) => remove(p)),
   );
 
-  it('a random transaction either changes nothing or equals its operations applied one by one', () => {
-    fc.assert(
+  it('a random transaction either changes nothing or equals its operations applied one by one', async () => {
+    await fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 12 }),
         fc.array(operation, { minLength: 1, maxLength: 8 }),

@@ -2,7 +2,7 @@
  * Tests peer link framing, the per-peer send queue and the link writer, without sockets: message
  * priority, chunking, dropping, and how much bulk data can be queued ahead of a heartbeat.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { encodeHello } from '../../../../src/common/codec/peer-messages.js';
 import type { PeerMessage } from '../../../../src/common/model/peer-messages.js';
@@ -66,7 +66,7 @@ class SlowSink {
    * Simulates a peer that reads and acknowledges bytes until the writer has nothing more to send.
    */
   readAll(linkWriter: LinkWriter): void {
-    for (let before = -1; before < this.bytes; ) {
+    for (let before = -1; before < this.bytes;) {
       before = this.bytes;
       linkWriter.onAck(this.bytes);
     }
@@ -139,9 +139,9 @@ function waitForBufferMemory(check: (bytes: number) => void): Promise<void> {
 }
 
 describe('peer link frames', () => {
-  it('frames are decoded unchanged, however the byte stream is split into chunks', () => {
+  it('frames are decoded unchanged, however the byte stream is split into chunks', async () => {
     const payloads = fc.array(fc.uint8Array({ maxLength: 3_000 }), { maxLength: 5 });
-    fc.assert(
+    await fc.assert(
       fc.property(payloads, fc.integer({ min: 1, max: 4_000 }), (sent, size) => {
         const bytes = sent.map((payload) =>
           encodeFrame('messages', [payload.subarray(0, 5), payload.subarray(5)]),
@@ -242,10 +242,10 @@ describe('peer link reader', () => {
     expect(ends).toEqual([endNotice]);
   });
 
-  it('the link reader never throws on arbitrary bytes', () => {
+  it('the link reader never throws on arbitrary bytes', async () => {
     const kinds = fc.constantFrom('messages', 'fragment', 'lastFragment', 'ack', 'end', 'hello');
     const frames = fc.array(fc.tuple(kinds, fc.uint8Array({ maxLength: 60 })));
-    fc.assert(
+    await fc.assert(
       fc.property(frames, fc.uint8Array({ maxLength: 60 }), (sent, rest) => {
         const linkReader = createReaderAfterHello({ messages: () => {} });
         for (const [kind, payload] of sent)
@@ -270,8 +270,8 @@ describe('per-peer send queue', () => {
     expect(queue.hasUrgent || queue.hasBulk).toBe(false);
   });
 
-  it('the send queue splits large messages and batches small ones, preserving their order', () => {
-    fc.assert(
+  it('the send queue splits large messages and batches small ones, preserving their order', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(100_000), { minLength: 1, maxLength: 12 }), (sizes) => {
         const queue = new SendQueue();
         const sent = sizes.map((size, i) => forward(i + 1, size));

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { get, type RequestOptions } from 'node:http';
 import { text } from 'node:stream/consumers';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { rewriteLocation } from '../../../../../src/client/integrations/http/address.js';
 import {
@@ -65,7 +65,7 @@ test.each(['fetch', 'dispatcher', 'agent', 'proxy'] as const)(
       other,
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(piece, { maxLength: 5 }), async (pieces) => {
+      fc.property(fc.array(piece, { maxLength: 5 }), async (pieces) => {
         const start = paths.length;
         await send(pieces.join('')).catch(() => undefined);
         for (const path of paths.slice(start)) {

@@ -3,7 +3,7 @@
  * and the proxy as with the plain client, also if its first attempt is refused.
  */
 import http from 'node:http';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Agent } from 'undici';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Discovery } from '../../../../../src/client/index.js';
@@ -97,7 +97,7 @@ test.each(sampleRows(ROWS, 2))(
       await run.serverDone;
       return { client: run.client, server: run.server, error };
     };
-    const property = fc.asyncProperty(exchangePlans, async (plan) => {
+    const property = fc.property(exchangePlans, async (plan) => {
       const expected = await record(control, plan);
       if (plan.ending === 'complete') expect(expected.error).toBeUndefined();
       expect(await record(subject, plan)).toEqual(expected);

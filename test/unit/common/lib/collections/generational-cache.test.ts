@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { GenerationalCache } from '../../../../../src/common/lib/collections/generational-cache.js';
 
 const LIMIT = 100_000;
 
-test('the cache returns only the latest values, and no more of them than fit its limit', () => {
+test('the cache returns only the latest values, and no more of them than fit its limit', async () => {
   const step = fc.record({ slot: fc.nat(19), bytes: fc.option(fc.nat(0.6 * LIMIT), { freq: 2 }) });
   const property = fc.property(fc.array(step, { minLength: 50 }), (steps) => {
     const [cache, sources] = [new GenerationalCache(() => LIMIT), [{}, {}]];
@@ -23,7 +23,7 @@ test('the cache returns only the latest values, and no more of them than fit its
     }
     expect([...latest.keys()].reduce((sum, slot) => sum + read(slot), 0)).toBeLessThan(LIMIT);
   });
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 test('values in use survive any number of others', () => {

@@ -1,7 +1,7 @@
 /**
  * Tests the two small containers on the hot path: the FIFO queue and batches of encoded entries.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Fifo } from '../../../../../src/common/lib/collections/queue.js';
 import type { EntryBatch } from '../../../../../src/common/model/raft-log.js';
@@ -10,9 +10,9 @@ import {
   dropFirst,
 } from '../../../../../src/server/member/writes/write-forwarding.js';
 
-test('the FIFO queue matches an array model under random operations', () => {
+test('the FIFO queue matches an array model under random operations', async () => {
   const step = fc.constantFrom('push', 'push', 'shift', 'clear', 'many', 'drain');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const queue = new Fifo<number>();
       let model: number[] = [];
@@ -61,12 +61,12 @@ function buildBatch(texts: readonly string[]): EntryBatch {
   return builder.take();
 }
 
-test('dropping the first entries of a batch keeps the rest and rebases its offsets to zero', () => {
+test('dropping the first entries of a batch keeps the rest and rebases its offsets to zero', async () => {
   const textsArbitrary = fc.array(fc.stringMatching(/^[a-z]{0,5}$/), {
     minLength: 1,
     maxLength: 8,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(textsArbitrary, fc.nat(), (texts, n) => {
       const batch = buildBatch(texts);
       expect(decodeEntries(batch)).toEqual(texts);

@@ -2,7 +2,7 @@
  * Tests the parsing of IP addresses, CIDR ranges and HOST:PORT, including malformed look-alikes.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   extractHost,
@@ -57,15 +57,15 @@ describe('IP address parsing', () => {
     expect(parseIp(text)).toBeUndefined();
   });
 
-  it('IP parsing accepts every valid IPv4 and IPv6 address and never throws on other text', () => {
-    fc.assert(
+  it('IP parsing accepts every valid IPv4 and IPv6 address and never throws on other text', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: fc.constantFrom(...'0123456789af:./') }), (text) => {
         parseIp(text);
         parseIpRange(text);
       }),
     );
-    fc.assert(fc.property(fc.ipV4(), (text) => void expect(parseIp(text)).toHaveLength(4)));
-    fc.assert(fc.property(fc.ipV6(), (text) => void expect(parseIp(text)).toBeDefined()));
+    await fc.assert(fc.property(fc.ipV4(), (text) => void expect(parseIp(text)).toHaveLength(4)));
+    await fc.assert(fc.property(fc.ipV6(), (text) => void expect(parseIp(text)).toBeDefined()));
   });
 });
 
@@ -82,8 +82,8 @@ describe('CIDR ranges', () => {
     expect(parseIpRange(text)).toBeUndefined();
   });
 
-  it('a CIDR range contains exactly the addresses that share its prefix bits', () => {
-    fc.assert(
+  it('a CIDR range contains exactly the addresses that share its prefix bits', async () => {
+    await fc.assert(
       fc.property(fc.ipV4(), fc.ipV4(), fc.nat(32), (a, b, bits) => {
         const toUint32 = (text: string) => Buffer.from(parseIp(text)!).readUInt32BE();
         const shift = 2 ** (32 - bits);

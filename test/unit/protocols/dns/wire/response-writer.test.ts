@@ -11,7 +11,7 @@ import {
   RECURSION_DESIRED,
   TRUNCATED_RESPONSE,
 } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { HEADER_BYTES, RCODE, TYPE } from '../../../../../src/protocols/dns/wire/codes.js';
 import {
@@ -50,8 +50,8 @@ function read(message: Buffer): DnsQuestion {
   return question;
 }
 
-test('parses any query that dns-packet encodes', () => {
-  fc.assert(
+test('parses any query that dns-packet encodes', async () => {
+  await fc.assert(
     fc.property(
       NAME,
       fc.constantFrom('A', 'AAAA', 'SRV'),
@@ -71,7 +71,7 @@ test('parses any query that dns-packet encodes', () => {
   );
 });
 
-test('a corrupted or random DNS query is never parsed past its end, and its error response stays small', () => {
+test('a corrupted or random DNS query is never parsed past its end, and its error response stays small', async () => {
   const validQuery = encodeQuery('web.rollcall.internal', 'SRV', 1232);
   const mutated = fc
     .array(fc.tuple(fc.nat(validQuery.length - 1), fc.nat(255)), { maxLength: 6 })
@@ -82,7 +82,7 @@ test('a corrupted or random DNS query is never parsed past its end, and its erro
     });
   const truncated = fc.nat(validQuery.length).map((length) => validQuery.subarray(0, length));
   const randomBytes = fc.uint8Array({ maxLength: 600 }).map((bytes) => Buffer.from(bytes));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(mutated, truncated, randomBytes), (message) => {
       const question = parseQuery(message);
       if (question === undefined) return;

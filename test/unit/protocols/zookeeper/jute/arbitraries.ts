@@ -1,5 +1,5 @@
 /** fast-check arbitraries for ZooKeeper requests of every type. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type {
   ConnectRequest,
   CreateRequest,

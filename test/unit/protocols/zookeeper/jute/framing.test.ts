@@ -2,7 +2,7 @@
  * Tests Jute framing: the same frames are decoded however the network splits the bytes, and a
  * claimed length never triggers a large allocation.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FrameDecoder } from '../../../../../src/protocols/zookeeper/jute/framing.js';
 import { frame, int } from '../../../../support/protocols/zookeeper/jute.js';
@@ -26,9 +26,9 @@ function splitAt(bytes: Uint8Array, offsets: readonly number[]): Uint8Array[] {
 }
 
 describe('a stream of frames', () => {
-  it('the frame decoder yields the same frames however the bytes are chunked', () => {
+  it('the frame decoder yields the same frames however the bytes are chunked', async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(messages, fc.array(fc.nat(), { maxLength: 12 }), (sent, offsets) => {
         const bytes = new Uint8Array(Buffer.concat(sent.map((message) => frame(message))));
         expect(readFrames(new FrameDecoder(BYTES_MAX), splitAt(bytes, offsets))).toEqual(sent);

@@ -2,7 +2,7 @@
  * Tests the ZooKeeper reply writer: bytes taken from it are never overwritten by later writes, and
  * it can encode any safe integer as a zxid (transaction ID).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ReplyWriter } from '../../../../../src/protocols/zookeeper/jute/reply-writer.js';
 import { readReply } from '../../../../support/protocols/zookeeper/jute.js';
@@ -20,7 +20,7 @@ function writeTextReply(writer: ReplyWriter, xid: number, text: string): void {
 function splitFrames(bytes: Uint8Array): Uint8Array[] {
   const frames: Uint8Array[] = [];
   const view = Buffer.from(bytes);
-  for (let offset = 0; offset < view.length; ) {
+  for (let offset = 0; offset < view.length;) {
     const end = offset + 4 + view.readInt32BE(offset);
     frames.push(bytes.subarray(offset + 4, end));
     offset = end;
@@ -32,9 +32,9 @@ const readTexts = (bytes: Uint8Array) =>
   splitFrames(bytes).map((frame) => readReply(frame, SYNC).fields[0]);
 
 describe('the ZooKeeper reply writer', () => {
-  it('the reply writer encodes text of any content and length', () => {
+  it('the reply writer encodes text of any content and length', async () => {
     const anyText = fc.array(fc.string({ unit: 'grapheme', maxLength: 200 }));
-    fc.assert(
+    await fc.assert(
       fc.property(anyText, (texts) => {
         const writer = new ReplyWriter();
         for (const [i, text] of texts.entries()) writeTextReply(writer, i, text);
@@ -80,8 +80,8 @@ describe('the ZooKeeper reply writer', () => {
     expect(readTexts(writer.take())).toEqual([{ type: 'text', value: 'whole' }]);
   });
 
-  it('the reply writer encodes any safe integer as a zxid', () => {
-    fc.assert(
+  it('the reply writer encodes any safe integer as a zxid', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeInteger(), (zxid) => {
         const writer = new ReplyWriter();
         writer.error(1, zxid, -101);

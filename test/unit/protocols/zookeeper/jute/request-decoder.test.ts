@@ -3,7 +3,7 @@
  * code. The expected codes come from a real server's responses to the same bytes, and requests of
  * every type are encoded by a test client.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   decodeConnect,
@@ -39,24 +39,24 @@ const BAD_UTF8 = buffer(Buffer.from([0x2f, 0xff]));
 const decodeParts = (...parts: Uint8Array[]) => decodeRequest(new Uint8Array(Buffer.concat(parts)));
 
 describe('decoding ZooKeeper requests', () => {
-  it('ZooKeeper requests of every type round-trip through encoding and decoding', () => {
-    fc.assert(
+  it('ZooKeeper requests of every type round-trip through encoding and decoding', async () => {
+    await fc.assert(
       fc.property(anyRequestFrame, (original) => {
         expect(decodeParts(encodeRequest(original))).toEqual(original);
       }),
     );
   });
 
-  it('trailing bytes that newer clients append to a request are ignored', () => {
-    fc.assert(
+  it('trailing bytes that newer clients append to a request are ignored', async () => {
+    await fc.assert(
       fc.property(anyRequestFrame, fc.uint8Array({ maxLength: 20 }), (original, extraBytes) => {
         expect(decodeParts(encodeRequest(original), extraBytes)).toEqual(original);
       }),
     );
   });
 
-  it('a ZooKeeper request truncated at any offset is rejected', () => {
-    fc.assert(
+  it('a ZooKeeper request truncated at any offset is rejected', async () => {
+    await fc.assert(
       fc.property(anyRequestFrame, fc.nat(), (original, cutAt) => {
         const bytes = encodeRequest(original);
         const length = cutAt % (bytes.length + 1);
@@ -170,8 +170,8 @@ function makeConnectRequest(fields = {}) {
 }
 
 describe('decoding the connect request', () => {
-  it('a connect request round-trips with and without the optional read-only field', () => {
-    fc.assert(
+  it('a connect request round-trips with and without the optional read-only field', async () => {
+    await fc.assert(
       fc.property(anyConnect, (request) => {
         const bytes = new Uint8Array(encodeConnectRequest(request));
         expect(decodeConnect(bytes)).toEqual(request);

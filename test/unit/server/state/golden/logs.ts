@@ -1,5 +1,5 @@
 /** Generates the logs that `replay.test.ts` records: random scripts, and each command by each role. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { CommandBody } from '../../../../../src/common/model/command.js';
 import {
   create,
@@ -51,9 +51,9 @@ function createAccessLog(role: string, body: CommandBody, session: EnvelopeOptio
 }
 
 /** Returns the encoded entries of each log by its name. */
-export function generateLogs(): Map<string, Uint8Array[]> {
+export async function generateLogs(): Promise<Map<string, Uint8Array[]>> {
   const logs = new Map<string, Uint8Array[]>();
-  const scripts = fc.sample(anyWideScript, { seed: 1, numRuns: RANDOM_SCRIPTS });
+  const scripts = await fc.sample(anyWideScript, { seed: 1, numRuns: RANDOM_SCRIPTS });
   for (const [i, steps] of scripts.entries())
     logs.set(
       `random script ${i}`,

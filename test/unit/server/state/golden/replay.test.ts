@@ -38,7 +38,7 @@ function replay(entries: readonly string[]): string {
 }
 
 if (process.env.ROLLCALL_GOLDEN === 'write') {
-  const logs = [...generateLogs()].map(([name, encoded]): RecordedLog => {
+  const logs = [...(await generateLogs())].map(([name, encoded]): RecordedLog => {
     const entries = encoded.map((bytes) => Buffer.from(bytes).toString('hex'));
     return { name, entries, result: replay(entries) };
   });

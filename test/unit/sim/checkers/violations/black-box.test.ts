@@ -3,7 +3,7 @@
  * accepts any history that a single tree could produce and rejects all others, without relying on
  * revisions.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/common/model/command.js';
 import { checkLinearizability } from '../../../../sim/checkers/black-box.js';
@@ -79,8 +79,8 @@ function withoutRevision({ result }: OperationRecord): OperationRecord['result']
   return result?.type === 'outcome' ? { ...result, revision: 0 } : result;
 }
 
-it('the linearizability checker accepts any history of a single tree, sequential or overlapping', () => {
-  fc.assert(
+it('the linearizability checker accepts any history of a single tree, sequential or overlapping', async () => {
+  await fc.assert(
     fc.property(script, fc.constantFrom(0, 3, 20), (steps, ms) => {
       const { violations, undecided } = checkLinearizability(
         withOverlap(recordScript(steps).history(), ms),

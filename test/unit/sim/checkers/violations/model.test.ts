@@ -2,7 +2,7 @@
  * Compares the checkers' reference model with the production tree, over random histories of all
  * commands.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/common/model/command.js';
 import { SampleHistoryBuilder } from '../../../../sim/checkers/fixtures/sample.js';
@@ -11,8 +11,8 @@ import { propertyRuns } from '../../../../support/runner/property-runs.js';
 import { create, set } from '../../../../support/state/driver.js';
 import { anyScript } from '../../../server/state/script-generators.js';
 
-it("the checkers' reference model agrees with the production tree on every entry of a random history", () => {
-  fc.assert(
+it("the checkers' reference model agrees with the production tree on every entry of a random history", async () => {
+  await fc.assert(
     fc.property(anyScript, (script) => {
       const sample = new SampleHistoryBuilder();
       for (const { body, asking } of script)
