@@ -41,7 +41,7 @@ export function getEndToEndHeaders(rawHeaders: string[], replaced: readonly stri
   return named === undefined ? forwarded : omitHeaders(forwarded, named);
 }
 
-export function omitHeaders(rawHeaders: readonly string[], names: readonly string[]): string[] {
+function omitHeaders(rawHeaders: readonly string[], names: readonly string[]): string[] {
   return rawHeaders.filter((_, i) => !names.includes(rawHeaders[i - (i % 2)]!.toLowerCase()));
 }
 

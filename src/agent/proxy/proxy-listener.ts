@@ -13,7 +13,7 @@ import type { Listener } from '../context.js';
 import { AdmissionQueue } from './admission-queue.js';
 import type { ProxiedConnection } from './backlog-limiter.js';
 import { Exchange, type FixedRoute } from './exchange.js';
-import { formatHead, hasBody, omitHeaders } from './headers.js';
+import { formatHead, hasBody } from './headers.js';
 import * as limits from './limits.js';
 import { ProxyError } from './proxy-error.js';
 import { parseServiceHost } from './request-target.js';
@@ -242,6 +242,9 @@ export class ProxyListener implements Listener {
       keepAliveTimeout: limits.CLIENT_IDLE_MS,
       maxHeaderSize: limits.HEADER_BYTES_MAX,
       requireHostHeader: false,
+      // Java's HttpClient offers HTTP/2 with every request. Accepting would bind all its later
+      // requests to one instance, so the offer is ignored.
+      shouldUpgradeCallback: (request) => !hasBody(request) && request.headers.upgrade !== 'h2c',
     });
     // Forward all headers. Their total size is still limited.
     server.maxHeadersCount = 0;
@@ -289,15 +292,8 @@ export class ProxyListener implements Listener {
   }
 
   #onUpgrade(request: IncomingMessage, head: Buffer): void {
-    const { socket, method, url, httpVersion, rawHeaders, headers } = request;
+    const { socket } = request;
     if (this.#connections.get(socket)?.requestCount !== 0) return void socket.destroy();
-    if (hasBody(request) || headers.upgrade === 'h2c') {
-      // Java's HttpClient offers HTTP/2 with every request. Accepting would bind all its later
-      // requests to one instance, so the request is parsed again without the offer.
-      const requestLine = `${method} ${url} HTTP/${httpVersion}`;
-      const plainHead = formatHead(requestLine, omitHeaders(rawHeaders, ['upgrade']));
-      return this.#serveHttp(socket, Buffer.concat([plainHead, head]));
-    }
     socket.unshift(head);
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
