@@ -22,7 +22,7 @@ const ENDPOINTS = '--endpoints=127.0.0.1:9655';
 const SERVER = `${IMAGE} /bin/httpd -f`;
 const TIMEOUT = { timeout: 300_000 };
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: 60_000, interval: 500 });
+const poll = <T>(read: () => T) => expect.poll(() => read(), { timeout: 60_000, interval: 500 });
 
 async function startCluster(hosts: Hosts, dir: string) {
   hosts.run(

@@ -46,7 +46,8 @@ beforeEach(async () => {
 
 afterEach(() => agent.registry.close());
 
-const poll = <T>(read: () => T) => expect.poll(read, { timeout: WAIT_TIMEOUT_MS, interval: 10 });
+const poll = <T>(read: () => T) =>
+  expect.poll(() => read(), { timeout: WAIT_TIMEOUT_MS, interval: 10 });
 const read = async (service = 'web') => (await client.instances(service)).instances;
 const readStates = async (service = 'web') => (await read(service)).map(({ state }) => state);
 const getEvents = () => agent.logs.map(({ event }) => event);

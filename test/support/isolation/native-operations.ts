@@ -77,7 +77,7 @@ const MESSAGE_FIELDS: Readonly<Record<string, (target: Target) => object>> = {
   ChangeRolloutRequest: () => ({ requireRollout: { version: 'version=7' }, force: false }),
   TransactRequest: ({ path }) => ({ operations: [{ set: { path } }] }),
   PreviewDrainRequest: () => ({ service: '', ids: [] }),
-  EventsRequest: () => ({ instance: '' }),
+  EventsRequest: ({ id }) => ({ instance: '', find: id }),
   ExplainRequest: () => ({ identities: ['token:victim'], verb: 'read' }),
   RemoveRuleRequest: () => RULE,
   ChangeMemberRequest: () => ({ action: 'voters', name: '', voters: 3, dryRun: true }),
