@@ -1,29 +1,36 @@
 /** Detects disk I/O that this process is waiting for. */
-import { createRequire } from 'node:module';
+import fs from 'node:fs/promises';
+import { createRequire, syncBuiltinESMExports } from 'node:module';
 
 const requireFromLevel = createRequire(createRequire(import.meta.url).resolve('level'));
-const binding: Record<string, (...args: unknown[]) => unknown> = requireFromLevel(
-  'classic-level/binding.js',
-);
+const levelBinding = requireFromLevel('classic-level/binding.js');
 
-let pendingLevelCalls = 0;
-const onSettled = (): void => void pendingLevelCalls--;
+let pendingCalls = 0;
+const onSettled = (): void => void pendingCalls--;
 
-// Node.js does not list the work of native addons among its active resources.
-for (const [name, call] of Object.entries(binding))
-  binding[name] = (...args) => {
-    const result = call(...args);
-    if (result instanceof Promise) {
-      pendingLevelCalls++;
-      result.then(onSettled, onSettled);
-    }
-    return result;
-  };
+function countPendingCalls(owner: object, names: readonly string[]): void {
+  for (const name of names) {
+    const call = Reflect.get(owner, name);
+    Reflect.set(owner, name, (...args: unknown[]) => {
+      const result = call(...args);
+      if (result instanceof Promise) {
+        pendingCalls++;
+        result.then(onSettled, onSettled);
+      }
+      return result;
+    });
+  }
+}
+
+// Node.js lists neither the work of native addons nor whole-file operations as active resources.
+countPendingCalls(levelBinding, Object.keys(levelBinding));
+countPendingCalls(fs, ['readFile', 'writeFile']);
+syncBuiltinESMExports();
 
 /** Returns whether a file operation or a call to LevelDB is in progress. */
 export function hasPendingDiskIo(): boolean {
   return (
-    pendingLevelCalls > 0 ||
+    pendingCalls > 0 ||
     process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq') || name === 'CloseReq')
   );
 }
