@@ -448,9 +448,10 @@ export function describeCommon({
     ];
   });
   const services = instanceCount === 1 ? [] : [formatBreakdown(withAttribute('service'), sample)];
-  return [...commonParts, formatBreakdown(withAttribute('reason'), sample), ...services]
+  const text = [...commonParts, formatBreakdown(withAttribute('reason'), sample), ...services]
     .filter((part) => part !== '')
     .join('; ');
+  return text !== '' && sample < instanceCount ? `${text} (in a sample of ${sample})` : text;
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Formats the instance counts of a service, and the progress of its rollout. */
+import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
 import type { Rollout, RolloutSummary } from '../model/rollout.js';
 import { describeShare } from './version-policy.js';
 
@@ -19,7 +20,8 @@ export function describeStates(summary: StateCounts): string {
     DRAINING: draining,
     DOWN: down,
     SUSPECT: suspect,
-    LOST: lost,
+    // Losses are counted from the departure records, of which a service keeps only so many.
+    LOST: lost < DEPARTURES_PER_SERVICE_MAX ? lost : `${lost}+`,
   };
   const nonZeroStates = Object.entries(countsByState).flatMap(([state, count]) =>
     count === 0 ? [] : [`${count} ${state}`],
