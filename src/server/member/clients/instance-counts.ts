@@ -182,6 +182,12 @@ class HealthCounters implements StateCounts {
   };
   /** 1 if the primary has gained the tag. No standby can then succeed it, whatever their health. */
   #pinnedCount = 0;
+  /**
+   * When a claim to the primary role, and the region that gets the calls, last changed. Until one
+   * does, they hold the value of `since` from before the first event.
+   */
+  #claimChangeTime: number | undefined;
+  #failoverChangeTime: number | undefined;
   #losses: InstanceLosses | undefined;
 
   primaryInput(
@@ -224,7 +230,10 @@ class HealthCounters implements StateCounts {
 
   /** Returns when a condition began, so that a change of an unrelated instance does not move it. */
   getConditionStart(reason: HealthReason | undefined): number | undefined {
-    if (reason === 'none_up' || reason === 'below_expected') return this.upChangeTime;
+    if (reason === 'none_up' || reason === 'only_suspects' || reason === 'below_expected')
+      return this.upChangeTime;
+    if (reason === 'primary_conflict' || reason === 'no_primary') return this.#claimChangeTime;
+    if (reason === 'failed_over') return this.#failoverChangeTime;
     if (reason === 'instances_lost') return this.#losses?.lastLossTime;
     if (reason !== 'instances_down' && reason !== 'suspects') return undefined;
     const state = reason === 'suspects' ? 'SUSPECT' : 'DOWN';
@@ -238,9 +247,26 @@ class HealthCounters implements StateCounts {
   applyEvent(event: TreeEvent, time: number): number {
     const { up } = this;
     const entry = event.type === 'deleted' ? undefined : toInstanceEntry(event, time);
-    if (this.set(lastPathSegment(event.path), entry)) this.since = time;
+    const id = lastPathSegment(event.path);
+    this.#recordChangeTimes(this.#entries.get(id), entry, time);
+    if (this.set(id, entry)) this.since = time;
     if (this.up !== up) this.upChangeTime = time;
     return this.cursor === undefined ? this.up - up : 0;
+  }
+
+  #recordChangeTimes(
+    before: InstanceEntry | undefined,
+    after: InstanceEntry | undefined,
+    time: number,
+  ): void {
+    if (this.cursor !== undefined) return;
+    this.#claimChangeTime ??= this.since;
+    this.#failoverChangeTime ??= this.since;
+    if (before?.claim !== after?.claim || !before?.isPinned !== !after?.isPinned)
+      this.#claimChangeTime = time;
+    // Every instance has the annotation, so one that joins is compared with another.
+    const peer = before ?? this.#entries.values().next().value;
+    if (after !== undefined && after.failover !== peer?.failover) this.#failoverChangeTime = time;
   }
 
   /** Sets or removes the state of one instance. Returns whether an input of the health changed. */
