@@ -116,7 +116,7 @@ test('a shared UI link shows the same view to another user, and the back button 
   for (const id of ['x1', 'x2', 'y1']) await client.register('linked', { port: 80 }, { id });
   const { page } = await open('services');
   await page.getByRole('link', { name: 'linked' }).click();
-  await page.getByLabel('Filter by name, address or tag').fill('x');
+  await page.getByLabel('Filter by name, host, zone or tag').fill('x');
   await page.getByRole('button', { name: 'y1', exact: true }).waitFor({ state: 'detached' });
   await page.getByRole('button', { name: 'x2', exact: true }).click();
   await page.locator('tr.opened').waitFor();
@@ -146,7 +146,7 @@ test("the UI's time zone setting changes displayed times, and its copy buttons w
   await page.getByLabel('UTC', { exact: true }).check();
   expect(await joined.innerText()).toBe(inZone('UTC'));
   await page.keyboard.press('Escape');
-  const field = page.getByLabel('Filter by name, address or tag');
+  const field = page.getByLabel('Filter by name, host, zone or tag');
   const { instances } = await client.instances('timed');
   const { url, address } = instances[0]!;
   const copies = { 'Copy Address': `${address}:4711`, 'Copy names': 'a', 'Copy URLs': url };

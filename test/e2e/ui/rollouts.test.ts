@@ -233,6 +233,8 @@ test('a dialog does not stay open when Back leads to another namespace', async (
   await page.getByLabel('expected').fill('9');
   await button(page, 'Review and save').click();
   await page.getByRole('dialog').waitFor();
+  // The browser asks whether to discard the unsaved settings.
+  page.once('dialog', (question) => question.accept());
   await page.evaluate('history.back()');
   await page.getByText('in-default').first().waitFor();
   expect(await page.getByRole('dialog').count()).toBe(0);
