@@ -52,6 +52,8 @@ export interface ViewMetadata {
      */
     readonly readValues: boolean;
   };
+  /** Set if the viewer lacks `read *`, so that lists may omit services. */
+  readonly hidesServices?: true;
   /**
    * True if access control is off, so that any client that reaches the cluster can change
    * everything.
@@ -143,9 +145,10 @@ export interface EventRow {
 }
 
 export interface OverviewView extends WithViewMetadata {
-  /** Up to 50 health issues, most severe first. Empty if everything is healthy. */
+  /** The health issues, most severe first. Of the unhealthy services, only the worst 50 have one. */
   readonly issues: readonly HealthIssue[];
   readonly totalIssues: number;
+  readonly unhealthyServices: number;
   readonly services: number;
   readonly counts: InstanceStateCounts;
   /** Call statistics across all services. Undefined if no caller reports any. */
@@ -239,6 +242,8 @@ export interface InstanceRow
   extends Pick<Instance, 'id' | 'state' | 'address' | 'port' | 'url' | 'zone' | 'weight' | 'tags'> {
   readonly host: string;
   readonly isSuspect: boolean;
+  /** Set if its session has timed out, so that its server does not learn of a deregistration. */
+  readonly hasTimedOut?: true;
   readonly version: string;
   readonly joined: number;
   readonly incarnation: number;
@@ -257,6 +262,17 @@ export interface InstanceRow
   /** Maintenance mode and all failing checks, each with the start of its output. */
   readonly failures?: readonly string[];
   readonly calls?: CallStatsSummary;
+}
+
+/** The claims to the primary role of a service, on whichever page their instances are. */
+export interface PrimarySummary {
+  /** The ID of the primary. Absent if no registered instance has the role. */
+  readonly current?: string;
+  /** Whether callers are sent to the primary. */
+  readonly isServed: boolean;
+  /** The first few other instances with the tag, and the number of all. */
+  readonly otherIds: readonly string[];
+  readonly totalOthers: number;
 }
 
 /** The instances of a service that share a zone, version or host, on whichever page they are. */
@@ -282,8 +298,8 @@ export interface DepartedInstanceRow {
   readonly actor: string;
   /** True if the instance timed out or disconnected, and false if it was stopped on purpose. */
   readonly isLoss: boolean;
-  /** True if the instance has registered again. */
-  readonly hasReturned: boolean;
+  /** Whether its ID is in the instance list again. The cluster itself lists a suspect. */
+  readonly presence: 'absent' | 'suspect' | 'registered';
 }
 
 /** The other end of a service's calls: a service, an agent, or a client of no known service. */
@@ -330,8 +346,10 @@ export interface ServicePageView extends WithViewMetadata, PagePosition {
   /** The first 200 blocked IDs, and the number of all. */
   readonly blocks: readonly { readonly id: string; readonly override: Override }[];
   readonly totalBlocks: number;
-  /** Whether the unlisted suspects and the copies receive traffic: a text for up to 200 of them. */
-  readonly otherTraffic?: readonly string[];
+  /** Present if an instance has the primary tag. */
+  readonly primary?: PrimarySummary;
+  /** Whether the matching unserved suspects and copies receive traffic, from `othersFrom` on. */
+  readonly otherTraffic?: ListPage<string>;
   /** The instances that departed in the last 15 minutes, newest first, each listed once. */
   readonly departures: readonly DepartedInstanceRow[];
   /** Up to 200 clients that watch the service, most out of date first. */
@@ -391,6 +409,8 @@ export interface HostView extends WithViewMetadata, PagePosition {
   readonly host: HostRow;
   /** Up to 200 instances, unhealthy ones first. */
   readonly instances: readonly HostInstanceRow[];
+  /** The services whose callers are sent to a primary on this host. */
+  readonly primaryServices: readonly string[];
 }
 
 export interface ValueVersion {

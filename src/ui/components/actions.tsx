@@ -1,12 +1,10 @@
-/** The web UI's actions on instances and sessions, each with its confirmation dialog and undo. */
+/** The web UI's actions on instances, each with its confirmation dialog and undo. */
 
-import { useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
 import type { DrainImpact, DrainPreview, DrainTarget } from '../../common/model/hosts.js';
 import type { Override } from '../../common/model/node.js';
-import type { InstanceRow, ServiceRow } from '../../common/model/ui-views.js';
+import type { InstanceRow, ServicePageView } from '../../common/model/ui-views.js';
 import { formatActor } from '../data/actor-name.js';
-import { ApiError, apiPath, request, sendJson } from '../data/api-client.js';
+import { ApiError, apiPath, sendJson } from '../data/api-client.js';
 import { frame } from '../data/view-feed.js';
 import { formatCount, formatInteger } from '../format/number-format.js';
 import { formatMomentToMinute, memberClock } from '../format/time-format.js';
@@ -18,6 +16,7 @@ import {
   replaceConfirmDialog,
   showConfirmDialog,
 } from './confirm-dialog.js';
+import { NameList } from './name-list.js';
 import type { Toast } from './toasts.js';
 import { showToast } from './toasts.js';
 
@@ -36,18 +35,15 @@ const DURATIONS_MS: Readonly<Record<string, number>> = {
   '24h': 86_400_000,
 };
 
-const UNFOLDED_NAMES_MAX = 20;
-
 /**
  * Returns the signed-in user as the actor of a request. Drains, blocks and departures store only
  * the actor that a request declares, which by default is "http".
  */
-function declareActor(): { actor?: string } {
+export function declareActor(): { actor?: string } {
   const identity = frame.peek()?.actor;
   return identity ? { actor: formatActor(identity) } : {};
 }
 
-export const clusterName = () => frame.value?.cluster ?? '';
 export const instanceApiPath = (service: string, id: string, ...subPath: string[]) =>
   apiPath(['services', service, 'instances', id, ...subPath]);
 
@@ -89,7 +85,7 @@ export function showDrainDialog(
   build: DialogBuilder,
 ): Promise<void> {
   const heading = {
-    title: `Drain ${subject} in ${clusterName()}?`,
+    title: `Drain ${subject}`,
     choice: { label: 'Duration', options: OVERRIDE_DURATIONS },
     needsReason: () => true,
   };
@@ -100,6 +96,33 @@ export function showDrainDialog(
 export function DrainWarnings({ impacts }: Pick<DrainPreview, 'impacts'>) {
   const warnings = impacts.map(({ warning }) => warning).filter((warning) => warning !== '');
   return warnings.length === 0 ? null : <b>Afterwards, {warnings.join('; ')}.</b>;
+}
+
+interface PrimaryHandoverProps extends Pick<DrainPreview, 'impacts'> {
+  /** The services whose served primary is among the targets. */
+  readonly services: readonly string[];
+}
+
+/** Says which services fail over. One whose primary has no successor has a warning instead. */
+export function PrimaryHandover({ impacts, services }: PrimaryHandoverProps) {
+  const names = impacts
+    .filter(({ service, warning }) => warning === '' && services.includes(service))
+    .map(({ service }) => service);
+  if (names.length === 0) return null;
+  return (
+    <p>
+      <b>A standby becomes the primary of {names.join(', ')}.</b> Agents close their TCP connections
+      to the former one at once, so its open transactions fail.
+    </p>
+  );
+}
+
+/** Returns the name of the service if its served primary is among `ids`, as a list. */
+function listPrimaryServices(
+  { service, primary }: ServicePageView,
+  ids: readonly string[],
+): string[] {
+  return primary?.isServed && ids.includes(primary.current!) ? [service.name] : [];
 }
 
 export function toDrainBody({ reason, choice }: DialogInputs, force: boolean): object {
@@ -116,18 +139,20 @@ const formatSubject = (service: string, ids: readonly string[]) =>
  * warns beforehand if the drain needs force.
  */
 export function confirmDrain(
-  service: string,
+  view: ServicePageView,
   ids: readonly string[],
   onDrained?: () => void,
 ): void {
+  const service = view.service.name;
   void showDrainDialog(formatSubject(service, ids), { service, ids }, ({ impacts }) =>
-    buildDrainDialog(impacts[0]!, ids, onDrained),
+    buildDrainDialog(impacts[0]!, ids, listPrimaryServices(view, ids), onDrained),
   );
 }
 
 function buildDrainDialog(
   impact: DrainImpact,
   ids: readonly string[],
+  primaryServices: readonly string[],
   onDrained?: () => void,
 ): Omit<ConfirmDialogSpec, 'title'> {
   const { service, remaining: remainingUp } = impact;
@@ -150,7 +175,8 @@ function buildDrainDialog(
             {remainingUp === 1 ? 'stays' : 'stay'} UP.
           </b>
         </p>
-        {ids.length > 1 && <InstanceNames ids={ids} />}
+        {ids.length > 1 && <NameList names={ids} />}
+        <PrimaryHandover impacts={[impact]} services={primaryServices} />
       </>
     ),
     ...(force && { confirmText: service, isDestructive: true }),
@@ -173,18 +199,6 @@ function buildDrainDialog(
       };
     },
   };
-}
-
-/** Lists the targets of an action. A long list is folded, so that the dialog's fields stay in view. */
-function InstanceNames({ ids }: { readonly ids: readonly string[] }) {
-  const names = <p class="names">{ids.join(', ')}</p>;
-  if (ids.length <= UNFOLDED_NAMES_MAX) return names;
-  return (
-    <details>
-      <summary>Their names</summary>
-      {names}
-    </details>
-  );
 }
 
 const toastKey = (service: string, ids: readonly string[]) => `${service}/${ids.join(' ')}`;
@@ -280,16 +294,21 @@ export async function liftOverrides(
 
 const RESTART_HINT =
   'An instance of the SDK or of “rollcall register” does not return until its process restarts.';
+const REPEAT_HINT =
+  'A client that repeats its registration, as Eureka clients do, brings it back unless you block it.';
+const RECONNECT_HINT =
+  'Its session has timed out, so its server registers again when it reconnects, unless you block it.';
 
 const BLOCK_DURATIONS = [
   ['', 'Do not block'] as const,
   ...OVERRIDE_DURATIONS.filter(([value]) => value !== ''),
 ];
 
-export function confirmDeregister({ name, instances }: ServiceRow, row: InstanceRow): void {
-  const { id } = row;
+export function confirmDeregister(view: ServicePageView, row: InstanceRow): void {
+  const { name, instances } = view.service;
+  const { id, hasTimedOut } = row;
   const heading: DialogHeading = {
-    title: `Deregister ${name}/${id} in ${clusterName()}?`,
+    title: `Deregister ${name}/${id}`,
     choice: { label: 'Block for', options: BLOCK_DURATIONS },
     needsReason: ({ choice }) => choice !== '',
   };
@@ -298,14 +317,15 @@ export function confirmDeregister({ name, instances }: ServiceRow, row: Instance
     body: (
       <>
         <p>
-          Callers stop using it, and its server keeps running. {RESTART_HINT} A client that repeats
-          its registration, as Eureka clients do, brings it back unless you block it. To take it out
-          of service for a while, drain it instead.
+          Callers stop using it, and its server keeps running.{' '}
+          {hasTimedOut ? RECONNECT_HINT : `${RESTART_HINT} ${REPEAT_HINT}`} To take it out of
+          service for a while, drain it instead.
         </p>
         <p>
           {isLast && <b>It is the last instance of {name}. </b>}
           <DrainWarnings impacts={impacts} />
         </p>
+        <PrimaryHandover impacts={impacts} services={listPrimaryServices(view, [id])} />
       </>
     ),
     ...((isLast || impacts[0]!.warning !== '') && { confirmText: name }),
@@ -359,79 +379,4 @@ async function block(
 /** Returns an instance's override, unless it is the drain of its host. */
 export function getOwnOverride({ override }: InstanceRow): Override | undefined {
   return override?.host === undefined ? override : undefined;
-}
-
-export function confirmPromote({ name }: ServiceRow, { id }: InstanceRow): void {
-  showConfirmDialog({
-    title: `Promote ${name}/${id} in ${clusterName()}?`,
-    body: (
-      <p>
-        Callers of the primary go only to this instance ID, until another one is promoted or gains
-        the tag. Make sure that it has the latest data. Do not promote if a check decides the
-        primary, as with Redis Sentinel.
-      </p>
-    ),
-    needsReason: () => true,
-    command: ({ reason }) =>
-      formatCommand(['promote', `${name}/${id}`], { reason: reason || 'REASON' }),
-    button: `Promote ${id}`,
-    isDestructive: true,
-    execute: async ({ reason }) => {
-      await sendJson('PUT', apiPath(['services', name, 'primary']), { id, reason });
-      return { text: `${name}/${id} was promoted.` };
-    },
-  });
-}
-
-const LISTED_NODES_MAX = 10;
-
-/** Lists the nodes that a session owns: instances by name, and locks and other nodes by path. */
-function SessionNodes({ id }: { readonly id: number }) {
-  const paths = useSignal<readonly string[]>([]);
-  useEffect(() => {
-    void request(apiPath(['sessions', String(id)]))
-      .then((response) => response.json())
-      .then(
-        (session) => {
-          paths.value = session.paths;
-        },
-        // Ignore the error: the dialog already shows the number of nodes.
-        () => {},
-      );
-  }, [id]);
-  const names = paths.value.map((path) => path.replace(/^\/services\//, ''));
-  const ellipsis = names.length > LISTED_NODES_MAX ? ', …' : '';
-  return <p class="names">{names.slice(0, LISTED_NODES_MAX).join(', ') + ellipsis}</p>;
-}
-
-export function confirmRevokeSession(session: {
-  readonly id: number;
-  readonly label: string;
-  readonly nodes: number;
-}): void {
-  const id = `0x${session.id.toString(16)}`;
-  showConfirmDialog({
-    title: `Revoke the session of ${session.label || id} in ${clusterName()}?`,
-    body: (
-      <>
-        <p>
-          It owns {formatCount(session.nodes, 'node')}, which will be deleted immediately. Its
-          client may open another session.
-        </p>
-        <SessionNodes id={session.id} />
-      </>
-    ),
-    needsReason: () => true,
-    command: ({ reason }) =>
-      formatCommand(['sessions', 'remove', id], { reason: reason || 'REASON' }),
-    button: 'Revoke session',
-    isDestructive: true,
-    execute: async ({ reason }) => {
-      await sendJson(
-        'DELETE',
-        apiPath(['sessions', String(session.id)], { ...declareActor(), reason }),
-      );
-      return { text: `The session of ${session.label || id} was revoked.` };
-    },
-  });
 }

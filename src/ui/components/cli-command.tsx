@@ -3,15 +3,15 @@
  * during an incident.
  */
 import { shellQuote } from '../../common/lib/shell-quote.js';
-import { currentRoute } from '../router.js';
+import { getNamespace } from '../data/scope.js';
 import { CopyButton } from './copy-button.js';
 
-/** Builds a `rollcall` command line. Options with an empty value are omitted. */
+/** Builds a `rollcall` command line for the current namespace. Empty options are omitted. */
 export function formatCommand(
   args: readonly string[],
   options: Readonly<Record<string, string>> = {},
 ): string {
-  const { namespace = '' } = currentRoute.peek().query;
+  const namespace = getNamespace() ?? '';
   const presentOptions = Object.entries({ ...options, namespace }).filter(
     ([, value]) => value !== '',
   );

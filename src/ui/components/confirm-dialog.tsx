@@ -9,6 +9,7 @@ import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import { ApiError } from '../data/api-client.js';
 import { onIdentityChange } from '../data/identity.js';
+import { describeScope } from '../data/scope.js';
 import { canAct, retryNow } from '../data/view-feed.js';
 import { Command } from './cli-command.js';
 import { type Choices, Field, Select } from './form-controls.js';
@@ -37,6 +38,7 @@ export interface DialogInputs {
 }
 
 export interface ConfirmDialogSpec {
+  /** The action, such as "Drain web/a". The dialog adds the cluster and the namespace. */
   readonly title: string;
   readonly body: ComponentChildren;
   readonly choice?: Choices;
@@ -80,13 +82,9 @@ export function ActiveConfirmDialog() {
   return dialog === undefined ? null : <ConfirmDialog dialog={dialog} />;
 }
 
-function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
+/** Returns the ref of a `dialog` that is modal for as long as its component is mounted. */
+function useModalDialog() {
   const dialogRef = useRef<HTMLDialogElement>(null);
-  const reason = useSignal('');
-  const choice = useSignal(dialog.choice?.options[0]?.[0] ?? '');
-  const typedText = useSignal('');
-  const isSubmitting = useSignal(false);
-  const apiError = useSignal<ApiError | undefined>(undefined);
   // Focus the dialog before the next key press. `useEffect` would wait for an animation frame and
   // lose what is typed meanwhile.
   useLayoutEffect(() => {
@@ -99,6 +97,16 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
       if (previousFocus instanceof HTMLElement) queueMicrotask(() => previousFocus.focus());
     };
   }, []);
+  return dialogRef;
+}
+
+function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
+  const dialogRef = useModalDialog();
+  const reason = useSignal('');
+  const choice = useSignal(dialog.choice?.options[0]?.[0] ?? '');
+  const typedText = useSignal('');
+  const isSubmitting = useSignal(false);
+  const apiError = useSignal<ApiError | undefined>(undefined);
   const inputs = { reason: reason.value.trim(), choice: choice.value };
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
@@ -125,7 +133,9 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
       onClose={close}
     >
       <form onSubmit={submit}>
-        <h2 id="question">{dialog.title}</h2>
+        <h2 id="question">
+          {dialog.title} in {describeScope()}?
+        </h2>
         <div class="body">{dialog.body}</div>
         <fieldset disabled={isSubmitting.value}>
           <ExtraFields dialog={dialog} typedText={typedText} choice={choice} />

@@ -9,6 +9,7 @@ import type {
   CallStatsSummary,
   InstanceStateCounts,
   ServiceRow,
+  ViewMetadata,
 } from '../../common/model/ui-views.js';
 import { formatCount, formatInteger, formatPercent, formatRate } from '../format/number-format.js';
 import { Icon, type IconName } from './status-icons.js';
@@ -25,6 +26,11 @@ export function getHealthLevel({ health, reason }: ServiceRow): IconName {
 /** Formats a service's health, such as "9 of 12 UP: fewer instances are UP than expected". */
 export function formatHealth(row: ServiceRow): string {
   return row.reasonText === '' ? describeStates(row) : `${describeStates(row)}: ${row.reasonText}`;
+}
+
+/** Describes an empty list of services, which may be empty only for this user. */
+export function describeNoServices({ hidesServices }: ViewMetadata): string {
+  return `No services${hidesServices ? ' that you may read' : ''} are registered.`;
 }
 
 /** The error rate (fraction of failed requests) at or above which the UI highlights it. */

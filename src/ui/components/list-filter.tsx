@@ -8,7 +8,7 @@ import { Icon } from './status-icons.js';
 
 /** Sets a query parameter and resets the list to its first page. */
 const setListParam = (name: string, value: string) =>
-  updateQuery({ [name]: value, before: '', from: '', after: '', open: '' });
+  updateQuery({ [name]: value, before: '', from: '', othersFrom: '', after: '', open: '' });
 
 export function Filter({ label }: { readonly label: string }) {
   return (
@@ -35,22 +35,28 @@ export function QuerySelect({ name, ...choices }: QuerySelectProps) {
 const PAGE_ROWS = 200;
 
 /** Returns the link to the page of the current list that begins after `from` rows. */
-export function buildPageHref(from: number): string {
+export function buildPageHref(from: number, param = 'from'): string {
   const { page, names, query } = currentRoute.value;
-  return buildHref(page, names, { ...query, open: '', from: from > 0 ? `${from}` : '' });
+  return buildHref(page, names, { ...query, open: '', [param]: from > 0 ? `${from}` : '' });
+}
+
+interface PagerProps {
+  readonly position: PagePosition;
+  /** The query parameter that holds the position, if the page has a second list. */
+  readonly param?: string;
 }
 
 /** Links to the previous and the next page. */
-export function Pager({ position: { from, matching } }: { readonly position: PagePosition }) {
+export function Pager({ position: { from, matching }, param }: PagerProps) {
   const end = Math.min(from + PAGE_ROWS, matching);
   if (from === 0 && end === matching) return null;
   return (
     <p class="pages">
-      {from > 0 && <a href={buildPageHref(from - PAGE_ROWS)}>Previous</a>}
+      {from > 0 && <a href={buildPageHref(from - PAGE_ROWS, param)}>Previous</a>}
       <span>
         {formatInteger(from + 1)} to {formatInteger(end)} of {formatInteger(matching)}
       </span>
-      {end < matching && <a href={buildPageHref(end)}>Next</a>}
+      {end < matching && <a href={buildPageHref(end, param)}>Next</a>}
     </p>
   );
 }

@@ -1,8 +1,8 @@
 /** The Cluster page: member health, failure tolerance and client sessions. */
 
+import { shellCommand } from '../../common/lib/shell-quote.js';
 import type { ClusterView, MemberRow } from '../../common/model/ui-views.js';
-import { confirmRevokeSession } from '../components/actions.js';
-import { Command, formatCommand } from '../components/cli-command.js';
+import { Command } from '../components/cli-command.js';
 import { ActionButton } from '../components/confirm-dialog.js';
 import { Stat } from '../components/health-display.js';
 import { RegionsCard } from '../components/regions-card.js';
@@ -12,6 +12,7 @@ import { useView } from '../data/view-feed.js';
 import { formatCount, formatInteger } from '../format/number-format.js';
 import { buildHref, currentRoute } from '../router.js';
 import { Loading } from './overview-page.js';
+import { confirmRevokeSession } from './session-revocation.js';
 
 export function ClusterPage() {
   const { view } = useView('cluster', { after: currentRoute.value.query.after });
@@ -90,7 +91,7 @@ function RecoveryHelp({ view }: { readonly view: ClusterView }) {
       {hasLeader ? (
         <>
           <p>If that host is permanently lost, remove the member before adding a replacement:</p>
-          <Command text={formatCommand(['members', 'remove', unreachableNames[0]!])} />
+          <Command text={shellCommand`rollcall members remove ${unreachableNames[0]!}`} />
         </>
       ) : (
         <>

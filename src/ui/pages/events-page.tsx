@@ -24,6 +24,7 @@ export function EventsPage() {
   if (view === undefined) return <Loading />;
   const { events, unreachableMembers, since, hasMore, accessNotice } = view;
   const last = events.at(-1);
+  const noEventsText = `No recent events${accessNotice === '' ? '' : ' that you may see'}.`;
   return (
     <>
       <div class="head">
@@ -47,7 +48,7 @@ export function EventsPage() {
       {accessNotice !== '' && <p class="faint">{accessNotice}</p>}
       {events.length === 0 ? (
         <p class="empty">
-          <b>{find === '' ? 'No recent events.' : `Nothing matches “${find}”.`}</b>{' '}
+          <b>{find === '' ? noEventsText : `Nothing matches “${find}”.`}</b>{' '}
           {(find !== '' || kind !== '') && <a href={buildHref('events')}>Show all events</a>}
         </p>
       ) : (

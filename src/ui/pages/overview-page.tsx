@@ -7,9 +7,13 @@ import type {
   InstanceStateCounts,
   OverviewView,
 } from '../../common/model/ui-views.js';
-import { Command } from '../components/cli-command.js';
+import { Command, formatCommand } from '../components/cli-command.js';
 import { EventList, getEventIcon } from '../components/event-list.js';
-import { CallStatsPanel, getVisibleCounts } from '../components/health-display.js';
+import {
+  CallStatsPanel,
+  describeNoServices,
+  getVisibleCounts,
+} from '../components/health-display.js';
 import { Icon, type IconName } from '../components/status-icons.js';
 import { Since } from '../components/time-display.js';
 import { useView, viewError } from '../data/view-feed.js';
@@ -58,7 +62,11 @@ export function OverviewPage() {
         </div>
         <Timeline view={view} />
         {view.events.length === 0 ? (
-          <p class="faint">No registrations, departures or operator actions.</p>
+          <p class="faint">
+            {view.accessNotice === ''
+              ? 'No registrations, departures or operator actions.'
+              : 'No events that you may see.'}
+          </p>
         ) : (
           <EventList list={view.events} subject="overview" />
         )}
@@ -119,7 +127,7 @@ function Issues({ view }: { readonly view: OverviewView }) {
       {view.totalIssues > view.issues.length && (
         <p>
           <a href={buildHref('services', [], { problems: 'true' })}>
-            Show all {formatInteger(view.totalIssues)}
+            Show all {formatInteger(view.unhealthyServices)} unhealthy services
           </a>
         </p>
       )}
@@ -273,11 +281,12 @@ function Timeline({ view }: { readonly view: OverviewView }) {
 }
 
 function GettingStarted({ view }: { readonly view: OverviewView }) {
+  const register = formatCommand(['register', 'hello'], { port: '8000' });
   return (
     <section class="start">
-      <h1>No services are registered.</h1>
+      <h1>{describeNoServices(view.frame)}</h1>
       <p>To register one, run this in a terminal on this machine:</p>
-      <Command text="npx --no rollcall register hello --port 8000 -- python3 -m http.server 8000" />
+      <Command text={`npx --no ${register} -- python3 -m http.server 8000`} />
       <p>It will appear on this page within a second.</p>
       <p class="faint">
         From code, in Node.js: <code>await connect().register('hello', server)</code>. In any other

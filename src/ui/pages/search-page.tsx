@@ -16,6 +16,7 @@ import { Age, Moment } from '../components/time-display.js';
 import { useView } from '../data/view-feed.js';
 import { formatInteger } from '../format/number-format.js';
 import { buildHref, currentRoute } from '../router.js';
+import { DOCUMENTS } from './documents.js';
 import { formatHostState, getHostIcon } from './hosts/host-display.js';
 import { Loading } from './overview-page.js';
 
@@ -73,7 +74,29 @@ export function SearchPage() {
           )}
         </section>
       )}
+      {!list && <DocumentResults text={text} />}
     </div>
+  );
+}
+
+function DocumentResults({ text }: { readonly text: string }) {
+  const term = text.trim().toLowerCase();
+  const links = DOCUMENTS.filter(({ name, title }) =>
+    `${name} ${title}`.toLowerCase().includes(term),
+  ).map(
+    ({ name, title, group }): Link => ({
+      text: title,
+      href: buildHref('docs', name.split('/')),
+      icon: 'note',
+      detail: group,
+    }),
+  );
+  if (links.length === 0) return null;
+  return (
+    <section>
+      <h2>Documentation</h2>
+      <Links links={links} />
+    </section>
   );
 }
 
@@ -81,14 +104,14 @@ function NoMatchNotice({ view, text }: { readonly view: SearchView; readonly tex
   const { cluster, namespace } = view.frame;
   return (
     <div class="empty">
-      <b>Nothing that you may read matches “{text}”</b>, including the instances that have left
-      recently.
+      <b>Nothing in the cluster that you may read matches “{text}”</b>, including the instances that
+      have left recently.
       <p>
         If it is a running server, it may not have registered in {cluster}, namespace {namespace}.
         This command registers it and reports any errors:
       </p>
       <Command
-        text={formatCommand(['register', 'SERVICE', '--port', 'PORT', '--', 'ITS-COMMAND'])}
+        text={`${formatCommand(['register', 'SERVICE'], { port: 'PORT' })} -- ITS-COMMAND`}
       />
     </div>
   );
@@ -203,7 +226,7 @@ function Links({ links }: { readonly links: readonly Link[] }) {
   return (
     <ul class="matches">
       {links.map(({ text, href, icon, detail }) => (
-        <li key={text}>
+        <li key={href}>
           <Icon name={icon} />
           <a href={href}>
             <bdi>{text}</bdi>

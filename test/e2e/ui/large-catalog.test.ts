@@ -3,7 +3,7 @@
  * that fits on no page, and that their actions affect what they name while another operator works.
  */
 import type { Page } from 'playwright-core';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { findAccessibilityViolations } from '../../support/ui/browser.js';
 import {
   BIG_INSTANCES,
@@ -11,15 +11,11 @@ import {
   runConcurrently,
   useLargeCatalog,
 } from '../../support/ui/large-catalog.js';
+import { button, confirm, link, section } from '../../support/ui/locators.js';
 
 const catalog = useLargeCatalog();
 const POLL = { timeout: 15_000 };
 
-const button = (page: Page, name: string | RegExp) =>
-  page.getByRole('button', { name, exact: true });
-const link = (page: Page, name: string | RegExp) => page.getByRole('link', { name, exact: true });
-const section = (page: Page, title: string) =>
-  page.locator(`section:has(> h2:text-is("${title}"))`);
 const go = (page: Page, route: string) => page.goto(`${catalog().address()}#${route}`);
 const readScroll = (page: Page) => page.evaluate('scrollY');
 
@@ -37,12 +33,6 @@ async function listIds(service: string): Promise<string[]> {
 async function listOverrides(service: string) {
   const overrides = await catalog().bob.admin.overrides({ service });
   return overrides.map(({ id, reason }) => `${id}: ${reason}`);
-}
-
-async function confirm(page: Page, name: string, reason = 'planned'): Promise<void> {
-  const dialog = page.getByRole('dialog');
-  await dialog.getByLabel(/^Reason/).fill(reason);
-  await dialog.getByRole('button', { name, exact: true }).click();
 }
 
 describe('a page is not the whole', () => {
@@ -107,6 +97,11 @@ describe('a page is not the whole', () => {
     await expect.poll(() => texts.count(), POLL).toBe(count - firstPage.length);
     expect(new Set([...firstPage, ...(await texts.allInnerTexts())]).size).toBe(count);
     expect(await readScroll(page)).toBe(0);
+  });
+
+  test('an event says so if its counts are those of a sample', async () => {
+    const page = await catalog().openAsAnn('events?kind=instances');
+    await page.getByText(/^2\d{3} instances.* big \d+.*\(in a sample of 1\d{3}\)$/).waitFor();
   });
 
   test('a count on the overview leads to its services, and a page past the end shows the last', async () => {
@@ -297,6 +292,23 @@ describe('texts are true', () => {
 });
 
 describe('old and new facts are not mixed', () => {
+  test('the rate of calls that have just begun does not include the time before them', async () => {
+    await register('fresh/a');
+    const discovery = await catalog().bob.discover('fresh').ready();
+    const page = await catalog().openAsAnn('services/fresh');
+    const startMs = performance.now();
+    let count = 0;
+    const timer = setInterval(() => {
+      for (; count < (performance.now() - startMs) / 10; count++) discovery.acquire().report('ok');
+    }, 20);
+    onTestFinished(() => clearInterval(timer));
+    const rate = page.locator('.numbers div', { hasText: 'req/s' }).locator('dd');
+    await rate.waitFor({ timeout: 40_000 });
+    await expect
+      .poll(async () => Math.abs(Number(await rate.innerText()) - 100), POLL)
+      .toBeLessThan(15);
+  });
+
   test.each(['', 'DOWN'])(
     'with the state filter "%s", an open instance that recovers is UP',
     async (state) => {

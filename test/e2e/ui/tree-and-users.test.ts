@@ -8,14 +8,12 @@ import type { Page } from 'playwright-core';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { MAIN } from '../../support/clusters/processes.js';
 import { findAccessibilityViolations, NARROW_VIEWPORT } from '../../support/ui/browser.js';
+import { button, link } from '../../support/ui/locators.js';
 import { createMany, useSecuredUiFixture } from '../../support/ui/secured-fixture.js';
 
 const ui = useSecuredUiFixture();
 const POLL = { timeout: 15_000 };
 
-const button = (page: Page, name: string | RegExp) =>
-  page.getByRole('button', { name, exact: true });
-const link = (page: Page, name: string | RegExp) => page.getByRole('link', { name, exact: true });
 const editor = (page: Page) => page.getByRole('textbox', { name: /^New value of / });
 const submitButton = (page: Page) => page.locator('dialog button[type=submit]');
 const goTo = (page: Page, route: string) => page.evaluate(`location.hash = '${route}'`);
@@ -182,8 +180,10 @@ describe('a value changes only as the user changed it', () => {
 
   const makeLines = (prefix: string) =>
     Array.from({ length: 20_000 }, (_, i) => prefix + i).join('\n');
+  const reversed = makeLines('a').split('\n').reverse().join('\n');
   test.each([
-    ['unrelated texts', makeLines('a'), makeLines('b'), 'No diff is available'],
+    ['unrelated texts', makeLines('a'), makeLines('b'), /19,500 more rows|No diff is available/],
+    ['reversed lines', makeLines('a'), reversed, 'No diff is available'],
     ['binary and empty', Uint8Array.of(0xff), '', 'Before: 1 B of binary data. After: 0 B of text'],
     ['two binary values', Uint8Array.of(0xff), Uint8Array.of(0xfe), 'The values differ'],
     ['a final newline', '8080', '8080\n', '8080 (no line break)'],
@@ -297,6 +297,14 @@ describe('limited users', () => {
     expect(await page.getByText('/secrets').count()).toBe(0);
   });
 
+  test.each(['overview', 'services'])(
+    '%s does not say that hidden services are absent',
+    async (route) => {
+      const page = await ui().openAs('cy', route);
+      await page.getByText('No services that you may read are registered.').waitFor();
+    },
+  );
+
   test("a service's token can create its configuration, and is not told that it is read-only", async () => {
     const page = await ui().openAs('web', 'tree');
     await link(page, '/config/web').click();
@@ -327,6 +335,12 @@ describe('the documentation', () => {
     await signOut(page);
   });
 
+  test('search finds a document by its name', async () => {
+    const page = await ui().openAs('cy', 'find?text=sdk');
+    await link(page, 'Write a service').click();
+    await page.locator('article.document').waitFor();
+  });
+
   test('a document names the tab, and Back returns to the reading position', async () => {
     const { page } = await ui().open('docs/guides/sdk', { viewport: NARROW_VIEWPORT });
     await page.locator('article h1').waitFor();
@@ -342,6 +356,23 @@ describe('the documentation', () => {
     await page.goBack();
     await page.locator('article h1', { hasText: heading! }).waitFor();
     await expect.poll(() => page.evaluate('scrollY'), POLL).toBe(position);
+  });
+});
+
+describe('the overview', () => {
+  test('it names a failed member, however many services have worse problems', async () => {
+    const { cluster, openAs, admin } = ui();
+    await createMany(60, (i) => admin.admin.setService(`down-${i}`, { fields: { expected: '1' } }));
+    const members = await admin.members();
+    const follower = members.find(({ role }) => role !== 'leader')!.name;
+    const page = await openAs('ann', 'overview', follower === 'r1' ? 'r2' : 'r1');
+    await page.getByText('The Rollcall cluster itself is healthy.').waitFor();
+    cluster.signal(follower, 'SIGSTOP');
+    onTestFinished(() => cluster.signal(follower, 'SIGCONT'));
+    await page.locator('.issue', { hasText: `${follower} is not responding` }).waitFor();
+    expect(await page.getByText('The Rollcall cluster itself is healthy.').count()).toBe(0);
+    await link(page, 'Show all 60 unhealthy services').click();
+    await page.getByText('60 of 61').waitFor();
   });
 });
 

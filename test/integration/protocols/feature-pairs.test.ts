@@ -194,7 +194,7 @@ async function expectUiAgrees(at: Listeners, service: string, instances: readonl
   const view = await getJson<ServicePageView>(at.http, `/ui/views/service?name=${service}`);
   for (const { id, explanation } of instances) {
     const row = view?.instances.find((it) => it.id === id);
-    const text = row?.traffic[0] ?? view?.otherTraffic?.find((it) => it.startsWith(`${id} `));
+    const text = row?.traffic[0] ?? view?.otherTraffic?.rows.find((it) => it.startsWith(`${id} `));
     expect.soft(text ?? '', `web UI, ${id}`).toContain(explanation);
   }
 }

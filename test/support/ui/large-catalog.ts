@@ -4,9 +4,10 @@
  */
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
-import { afterAll, beforeAll, expect } from 'vitest';
-import type { Client } from '../../../src/client/index.js';
+import { afterAll, beforeAll, expect, onTestFinished } from 'vitest';
+import type { Client, ClientOptions } from '../../../src/client/index.js';
 import { connect } from '../client/connect.js';
+import { Process } from '../system/processes.js';
 import { missingBrowser } from './browser.js';
 import { START_MS, type UiFixture, useUiFixture } from './fixture.js';
 
@@ -17,8 +18,15 @@ const CONCURRENCY = 100;
 
 export interface LargeCatalog extends Pick<UiFixture, 'cluster' | 'address'> {
   readonly bob: Client;
+  readonly bobToken: string;
   /** Opens a route in a new browser context, and signs in as Ann. */
   openAsAnn(route: string): Promise<Page>;
+  /** Like `openAsAnn`, for the user of another token. */
+  openWithToken(token: string, route: string): Promise<Page>;
+  /** Returns another client of Bob, which closes when the test ends. */
+  connectAsBob(options: ClientOptions): Client;
+  /** Starts a CLI command as Bob. It is killed when the test ends. */
+  startAsBob(...args: string[]): Process;
 }
 
 /** Runs `task` for the numbers below `count`, many at a time. */
@@ -68,14 +76,32 @@ export function useLargeCatalog(): () => LargeCatalog {
     const tokenFile = join(cluster.member('r1').dataDir, 'owner.token');
     const enforce = ['access', 'mode', 'enforce', '--allow-unauthenticated-peers', '--force'];
     expect(await processes.run('--token-file', tokenFile, ...enforce)).toMatchObject({ code: 0 });
-    const openAsAnn = async (route: string) => {
+    const openWithToken = async (token: string, route: string) => {
       const { page } = await open(route, { permissions: ['clipboard-read', 'clipboard-write'] });
-      await page.getByLabel('Token').fill(annToken);
+      await page.getByLabel('Token').fill(token);
       await page.keyboard.press('Enter');
       await page.locator('main[data-can-act=true]').waitFor();
       return page;
     };
-    catalog = { cluster, address, openAsAnn, bob: connect(cluster.endpoints, { token: bobToken }) };
+    catalog = {
+      cluster,
+      address,
+      openWithToken,
+      openAsAnn: (route) => openWithToken(annToken, route),
+      bobToken,
+      bob: connect(cluster.endpoints, { token: bobToken }),
+      connectAsBob(options) {
+        const other = connect(cluster.endpoints, { ...options, token: bobToken });
+        onTestFinished(() => other.close());
+        return other;
+      },
+      startAsBob(...args) {
+        const env = { ROLLCALL_ENDPOINTS: cluster.endpoints.join(), ROLLCALL_TOKEN: bobToken };
+        const child = new Process(args, env);
+        onTestFinished(() => child.kill('SIGKILL'));
+        return child;
+      },
+    };
   }, 2 * START_MS);
   afterAll(() => catalog?.bob.close());
   return () => catalog!;

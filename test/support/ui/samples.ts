@@ -267,6 +267,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       events: makeEventRows(scene),
       totalEvents: makeEventRows(scene).length,
       totalIssues: scene.isDegraded ? 2 : 0,
+      unhealthyServices: scene.isDegraded ? 1 : 0,
       accessNotice: '',
     },
     services: {
@@ -295,7 +296,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
             reason: 'disconnected',
             actor: '',
             isLoss: true,
-            hasReturned: false,
+            presence: 'absent' as const,
             text: 'Its connection closed and it did not reconnect within its grace period of 5s.',
           }))
         : [],

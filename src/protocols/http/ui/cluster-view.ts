@@ -11,7 +11,6 @@ import {
   describeIssue,
   describeRole,
   findIssue,
-  getApplyLag,
   isAbsent,
   isDiskHealthy,
   isFollowingLeader,
@@ -30,7 +29,7 @@ import { ROOT } from '../../../common/model/path.js';
 import type { ClusterView, HealthIssue, MemberRow } from '../../../common/model/ui-views.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
-import { combineReports } from './member-reports.js';
+import { combineReports, getReportedLag } from './member-reports.js';
 import { parseCount, type Query } from './query-params.js';
 import { buildRegionsPanel } from './region-views.js';
 
@@ -205,7 +204,7 @@ function toMemberRow(
   const { name, address, version } = row.member;
   const isUnconfirmed = mayBeOutdated(source, row, reference);
   const issue = describeMemberIssue(row, reference, isUnconfirmed);
-  const applyLag = getApplyLag(row, members);
+  const applyLag = getReportedLag(row, members);
   return {
     name,
     address,

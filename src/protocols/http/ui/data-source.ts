@@ -86,22 +86,22 @@ export class ViewDataSource {
    * Returns a service's state from the catalog cache, which stays current while it is in use, so
    * that ten thousand instances are not reread for each view.
    */
-  getServiceState(service: string, region = this.#localView): Promise<ServiceState> {
+  getServiceState(service: string, region = LOCAL_REGION): Promise<ServiceState> {
     return this.#deps.catalogCache.read(
       service,
-      { ...this.viewer.principal, region },
+      { ...this.viewer.principal, region: this.#toView(region) },
       'inspection',
     );
   }
 
   /** Without links the default view has only local instances, and other protocols share it. */
-  get #localView(): string {
-    return this.service.regions.listRoots().length === 0 ? '' : LOCAL_REGION;
+  #toView(region: string): string {
+    return this.service.regions.listRoots().length === 0 ? '' : region;
   }
 
   /** Returns the instances of all services that the user may read, like `getServiceState`. */
-  getCatalog(): Promise<CatalogState> {
-    const principal = { ...this.viewer.principal, region: this.#localView };
+  getCatalog(region = LOCAL_REGION): Promise<CatalogState> {
+    const principal = { ...this.viewer.principal, region: this.#toView(region) };
     return this.#deps.catalogCache.readAll(principal, 'inspection');
   }
 

@@ -8,6 +8,7 @@ import { describeReason, getDepartureHint } from '../../../common/format/deregis
 import { asSentence } from '../../../common/format/sentence-case.js';
 import type { Departure } from '../../../common/model/audit-records.js';
 import { isLoss } from '../../../common/model/cluster-events.js';
+import type { Instance } from '../../../common/model/instance.js';
 import type { DepartedInstanceRow, ServicePageView } from '../../../common/model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 
@@ -24,12 +25,12 @@ export async function listDepartures(
   const recentDepartures = (result?.departures ?? []).filter(({ time }) => time >= since).reverse();
   if (recentDepartures.length === 0) return [];
   const serviceState = await source.getServiceState(service);
-  const registeredIds = new Set(serviceState.instances.map(({ id }) => id));
+  const instancesById = new Map(serviceState.instances.map((instance) => [instance.id, instance]));
   const listedIds = new Set<string>();
   return recentDepartures.flatMap((departure) => {
     if (listedIds.has(departure.id)) return [];
     listedIds.add(departure.id);
-    return [toDepartureRow(source, departure, registeredIds.has(departure.id))];
+    return [toDepartureRow(source, departure, instancesById.get(departure.id))];
   });
 }
 
@@ -48,10 +49,11 @@ export async function listBlocks(
   }
 }
 
+/** `listed` is the instance that now has the departure's ID, if there is one. */
 export function toDepartureRow(
   source: ViewDataSource,
   departure: Departure,
-  hasReturned: boolean,
+  listed?: Instance,
 ): DepartedInstanceRow {
   const { id, address, port, time, reason, actor, timeoutMs, member } = departure;
   const details = {
@@ -63,7 +65,8 @@ export function toDepartureRow(
   // A name must not begin the sentence, which would capitalize it.
   const subject = actor !== '' && cause.startsWith(describeActor(actor)) ? 'the operator ' : '';
   const text = `${asSentence(subject + cause)} ${asSentence(getDepartureHint(details))}`;
-  return { id, address, port, time, reason, text, actor, isLoss: isLoss(departure), hasReturned };
+  const presence = listed === undefined ? 'absent' : listed.suspect ? 'suspect' : 'registered';
+  return { id, address, port, time, reason, text, actor, isLoss: isLoss(departure), presence };
 }
 
 export const RECENT_WINDOW_MS = 15 * 60_000;

@@ -24,6 +24,7 @@ import type {
 } from '../../../common/model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 import { compareUnhealthyFirst } from './instance-list.js';
+import { isServedPrimary } from './primary-view.js';
 import { parseSearchText, type Query, selectPage } from './query-params.js';
 import { FAILURE_CHARACTERS_MAX } from './service-detail-view.js';
 
@@ -62,7 +63,13 @@ export async function buildHostView(
     throw new RollcallError('NO_NODE', message);
   }
   const { rows, ...position } = selectPage([...host.instances].sort(compareUnhealthyFirst), query);
-  return { host: toHostRow(host), instances: rows.map(toInstanceRow), ...position };
+  const primaryServices = host.instances.filter(isServedPrimary).map(({ service }) => service);
+  return {
+    host: toHostRow(host),
+    instances: rows.map(toInstanceRow),
+    primaryServices,
+    ...position,
+  };
 }
 
 /** Hosts by the keys of their names. */

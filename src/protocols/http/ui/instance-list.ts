@@ -81,7 +81,7 @@ export function compareUnhealthyFirst(a: Instance, b: Instance): number {
 }
 
 /** `tag` has the form "version=7". */
-function createFilter({ find, state = '', tag = '', zone = '' }: Query) {
+export function createFilter({ find, state = '', tag = '', zone = '' }: Query) {
   const text = parseSearchText(find);
   const [name = '', ...value] = tag.split('=');
   return (instance: Instance): boolean =>

@@ -3,7 +3,11 @@
  * describe different moments, so each is interpreted by its Raft term, which has at most one
  * leader. Has no side effects.
  */
-import type { ClusterStatus, MemberView } from '../../../common/format/member-health.js';
+import {
+  type ClusterStatus,
+  getApplyLag,
+  type MemberView,
+} from '../../../common/format/member-health.js';
 import { isAbsentRole } from '../../../common/model/membership.js';
 import type { MemberStatus } from '../../../common/model/peer-messages.js';
 import type { MemberStatusView, MemberSummary } from '../../../common/rpc/response-views.js';
@@ -22,6 +26,15 @@ export interface ReportInputs {
 
 /** The role of a member whose last report claims a leadership that has ended. */
 const FORMER_LEADER = 'former leader';
+
+/**
+ * Returns how many committed entries a member has not applied. Only the leader's report says what
+ * is committed, or a follower's newer report would make the leader itself seem behind.
+ */
+export function getReportedLag(row: MemberView, rows: readonly MemberView[]): number | undefined {
+  const leaders = rows.filter(({ member }) => member.role === 'leader');
+  return getApplyLag(row, leaders.length > 0 ? leaders : rows);
+}
 
 export function combineReports({
   local,

@@ -37,17 +37,20 @@ export async function buildOverview(source: ViewDataSource): Promise<Omit<Overvi
     findSlowServices(source, calls),
   ]);
   const memberIssues = clusterStatus === undefined ? [] : findMemberIssues(source, clusterStatus);
-  const serviceIssues = unhealthyServices.map((row) =>
-    toHealthIssue({ ...row, since: failingSinceByService.get(row.name) ?? row.since }),
-  );
+  const serviceIssues = unhealthyServices
+    .slice(0, LINES_MAX)
+    .map((row) =>
+      toHealthIssue({ ...row, since: failingSinceByService.get(row.name) ?? row.since }),
+    );
   const issues = sortBySeverity(memberIssues, [
     ...serviceIssues,
     ...slowServiceIssues,
     ...(await findRegionIssues(source)),
   ]);
   return {
-    issues: issues.slice(0, LINES_MAX),
-    totalIssues: issues.length,
+    issues,
+    totalIssues: issues.length + unhealthyServices.length - serviceIssues.length,
+    unhealthyServices: unhealthyServices.length,
     services: services.length,
     counts: sumCounts(services),
     ...(calls.all && { calls: calls.all }),

@@ -8,9 +8,11 @@ import {
 } from '../../../common/catalog/instance-search.js';
 import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
 import type { Departure } from '../../../common/model/audit-records.js';
+import { ignoreErrorCodes } from '../../../common/model/errors.js';
 import { getHostName, type Host } from '../../../common/model/hosts.js';
 import { getDisplayState, type Instance } from '../../../common/model/instance.js';
 import { ROOT } from '../../../common/model/path.js';
+import { ALL_REGIONS } from '../../../common/model/regions.js';
 import type {
   FoundInstanceRow,
   ListPage,
@@ -47,9 +49,9 @@ export async function buildSearchView(
   if (text === '') return NO_RESULTS;
   const [services, hosts, instances, departures, values, { events }] = await Promise.all([
     searchServices(source, text),
-    searchHosts(source, text),
-    searchInstances(source, text),
-    searchDepartures(source, text),
+    orNoneIfDenied(searchHosts(source, text)),
+    orNoneIfDenied(searchInstances(source, text)),
+    orNoneIfDenied(searchDepartures(source, text)),
     searchNodes(source, text),
     buildEventsView(source, { find: text }),
   ]);
@@ -69,13 +71,18 @@ export async function buildSearchView(
     hosts: toPage('hosts', hosts, toHostRow),
     instances: toPage('instances', instances, toFoundInstanceRow),
     departures: toPage('departures', departures, (departure) => {
-      return { ...toDepartureRow(source, departure, false), service: departure.service };
+      return { ...toDepartureRow(source, departure), service: departure.service };
     }),
     values: values.slice(0, UI_SEARCH_RESULTS_MAX),
     hasMoreValues: values.length > UI_SEARCH_RESULTS_MAX,
     events: events.slice(0, UI_SEARCH_RESULTS_MAX),
     hasMoreEvents: events.length > UI_SEARCH_RESULTS_MAX,
   };
+}
+
+/** The catalog rejects a user who may read none of its services, but who may still find nodes. */
+async function orNoneIfDenied<Match>(matches: Promise<Match[]>): Promise<Match[]> {
+  return (await matches.catch(ignoreErrorCodes('DENIED'))) ?? [];
 }
 
 function moveExactFirst<Match>(
@@ -97,7 +104,7 @@ async function searchHosts(source: ViewDataSource, text: string): Promise<Host[]
 }
 
 async function searchInstances(source: ViewDataSource, text: string): Promise<Instance[]> {
-  const { services } = await source.getCatalog();
+  const { services } = await source.getCatalog(ALL_REGIONS);
   return runInSlices(findInstances(services.values(), text), source.clock);
 }
 

@@ -13,7 +13,6 @@ import { toTrafficSentences } from '../../../common/format/traffic-reasons.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import { getHostName } from '../../../common/model/hosts.js';
 import { getDisplayState, type Instance } from '../../../common/model/instance.js';
-import { ALL_REGIONS } from '../../../common/model/regions.js';
 import type { InstanceRow, ServicePageView } from '../../../common/model/ui-views.js';
 import { validateServiceName } from '../../api/catalog-operations.js';
 import { UI_ROWS_MAX } from '../limits.js';
@@ -21,12 +20,14 @@ import { getFailingSince, getRecentCallStats, type RecentCallStats } from './cal
 import type { ViewDataSource } from './data-source.js';
 import { listBlocks, listDepartures, RECENT_WINDOW_MS } from './departed-instances.js';
 import { type InstanceList, listInstances } from './instance-list.js';
+import { summarizePrimary } from './primary-view.js';
 import type { Query } from './query-params.js';
 import { buildRegionsPanel } from './region-views.js';
 import { buildServiceGraphs } from './service-graphs.js';
 import { toServiceRow } from './service-list-view.js';
 import { buildSplitView } from './split-view.js';
 import { buildSubscribers } from './subscribers-view.js';
+import { explainUnlisted } from './unlisted-instances.js';
 
 export async function buildServiceView(
   source: ViewDataSource,
@@ -52,7 +53,6 @@ export async function buildServiceView(
   const split = await buildSplitView(source, name, service.settings, serviceState.instances);
   const row = toServiceRow({ ...service, name, expected: getExpectedCount(fields) });
   const failingSince = await getFailingSince(source, row.reason === 'calls_failing' ? [name] : []);
-  const panel = await buildRegionsPanel(source, name);
   const emptySince = service.exists ? 0 : (departures[0]?.time ?? 0);
   const since = failingSince.get(name) ?? (service.counts.since || emptySince);
   return {
@@ -67,24 +67,13 @@ export async function buildServiceView(
       graphs: await buildServiceGraphs(source, row, serviceState.instances),
     }),
     ...subscribers,
-    ...panel,
-    otherTraffic: await explainOthers(source, name, panel.regions !== undefined),
+    ...(await buildRegionsPanel(source, name)),
+    ...summarizePrimary(serviceState.instances),
+    otherTraffic: await explainUnlisted(source, name, query),
     settings: { policy, minimumHealthy, fields, revision },
     release,
     ...(split && { split }),
   };
-}
-
-/** Explains the instances that have no row in the table. */
-async function explainOthers(source: ViewDataSource, service: string, hasCopies: boolean) {
-  const page = { service, after: '', limit: UI_ROWS_MAX };
-  const { suspects } = await source.read({ type: 'suspects', ...page }, 'suspects');
-  const all = hasCopies ? (await source.getServiceState(service, ALL_REGIONS)).instances : [];
-  const unlisted = suspects.filter((it) => !it.served && it.source === 'session');
-  const others = [...unlisted.map((it) => it.instance), ...all.filter(({ region }) => region)];
-  const ids = others.slice(0, UI_ROWS_MAX).map(({ id }) => id);
-  const { instances } = await source.read({ type: 'traffic', ...page, ids }, 'traffic');
-  return instances.map((it) => toTrafficSentences(it.id, it).join(' '));
 }
 
 async function buildInstanceTable(
@@ -100,12 +89,14 @@ async function buildInstanceTable(
     source.read({ type: 'batch', queries }, 'batch'),
     source.read({ type: 'traffic', service, ids, after: '', limit: 0 }, 'traffic'),
   ]);
-  const sentences = new Map(traffic.instances.map((it) => [it.id, toTrafficSentences('It', it)]));
+  const explanations = new Map(traffic.instances.map((it) => [it.id, it]));
   const rows = instances.map((instance, i): InstanceRow => {
     const result = results[i];
     const stat = result?.type === 'stat' ? result.stat : undefined;
     const { id, state, address, port, url, zone, weight, tags, override, incarnation } = instance;
     const calls = byName.get(id);
+    const explanation = explanations.get(id);
+    const hasTimedOut = explanation?.reasons.includes('session_timeout');
     return {
       id,
       state,
@@ -119,12 +110,14 @@ async function buildInstanceTable(
       group: getGroupName(instance),
       isSuspect: getDisplayState(instance) === 'SUSPECT',
       version: tags.version ?? '',
-      joined: stat?.createTime ?? instance.registeredAt,
+      ...(hasTimedOut && { hasTimedOut }),
+      // The node of such a suspect may be one that the cluster has created again.
+      joined: (hasTimedOut && instance.registeredAt) || (stat?.createTime ?? instance.registeredAt),
       session: stat?.owner ?? 0,
       host: getHostName(instance),
       ...(override && { override }),
       ...(instance.annotations?.primary && { primary: instance.annotations.primary }),
-      traffic: sentences.get(id) ?? [],
+      traffic: explanation ? toTrafficSentences('It', explanation) : [],
       ...(isUnchecked(instance, stat?.owner) && { health: describeUnchecked('it') }),
       ...toHealthFields(instance),
       ...(calls && { calls }),

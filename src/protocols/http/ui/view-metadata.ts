@@ -3,11 +3,13 @@
  * permissions.
  */
 
+import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { findActorIdentity } from '../../../common/model/access.js';
 import {
   DEFAULT_NAMESPACE,
   qualifyPath,
   resolveNamespaceRoot,
+  toNamespaceName,
 } from '../../../common/model/namespace.js';
 import type { ViewMetadata } from '../../../common/model/ui-views.js';
 import { getLeaderlessSince } from './cluster-view.js';
@@ -17,17 +19,18 @@ import type { ViewDataSource } from './data-source.js';
 export function buildViewMetadata(source: ViewDataSource, subject: string): ViewMetadata {
   const { service, time } = source;
   const { cluster, clusterEpoch, self, accessMode } = service.status();
-  const { identities, namespace } = source.viewer.principal;
+  const { identities } = source.viewer.principal;
   const otherMembers = service
     .members()
     .map(({ status }) => status)
     .filter(({ name, httpAddress }) => name !== self.name && httpAddress !== '');
   const root = resolveNamespaceRoot(source.viewer.principal);
   const grants = accessMode === 'enforce' ? service.access.listGrants(identities, root) : [];
+  const hidesServices = accessMode === 'enforce' && !isAllowed(source, 'read', SERVICES_ROOT);
   return {
     cluster,
     clusterId: clusterEpoch.clusterId,
-    namespace: namespace || DEFAULT_NAMESPACE,
+    namespace: toNamespaceName(root) || DEFAULT_NAMESPACE,
     member: self.name,
     version: self.version,
     // Link to the other members with protocol-relative URLs, so that the links use TLS only if the
@@ -43,6 +46,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
       write: isAllowed(source, 'write', subject),
       readValues: accessMode === 'enforce' || source.viewer.isLocalClient,
     },
+    ...(hidesServices && { hidesServices }),
     isOpen: accessMode !== 'enforce',
   };
 }
@@ -53,7 +57,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
  */
 export function isAllowed(
   { service, viewer }: ViewDataSource,
-  verb: 'write' | 'operate',
+  verb: 'read' | 'write' | 'operate',
   path: string,
 ): boolean {
   const { principal, isLocalClient } = viewer;

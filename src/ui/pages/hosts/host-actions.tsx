@@ -1,26 +1,40 @@
 /** The dialogs that drain, undrain and remove a host. */
 import { DRAIN_LIMITS } from '../../../common/format/hosts.js';
 import type { DrainImpact, DrainPreview } from '../../../common/model/hosts.js';
-import type { HostRow } from '../../../common/model/ui-views.js';
+import type { HostRow, HostView } from '../../../common/model/ui-views.js';
 import {
-  clusterName,
   DrainWarnings,
   formatUntil,
+  PrimaryHandover,
   showDrainDialog,
   toDrainBody,
 } from '../../components/actions.js';
 import { formatCommand } from '../../components/cli-command.js';
 import { type ConfirmDialogSpec, showConfirmDialog } from '../../components/confirm-dialog.js';
 import { OverrideNote } from '../../components/instance-state.js';
+import { formatActor } from '../../data/actor-name.js';
 import { apiPath, sendJson } from '../../data/api-client.js';
+import { createConflictError, fetchCurrentView } from '../../data/current-view.js';
 import { formatInteger } from '../../format/number-format.js';
 import { buildHref } from '../../router.js';
 
-export function confirmHostDrain({ name }: HostRow): void {
-  void showDrainDialog(name, { host: name }, buildDrainDialog);
+/** Throws if the host has a drain that the user has not seen, which the action would end. */
+async function checkDrainUnchanged({ name, drain: seen }: HostRow): Promise<void> {
+  const { drain } = (await fetchCurrentView<HostView>('host', { name })).host;
+  if (drain === undefined || drain.revision === seen?.revision) return;
+  const reason = drain.reason && ` (${drain.reason})`;
+  throw createConflictError(`${name} has a newer drain by ${formatActor(drain.actor)}${reason}.`);
 }
 
-function buildDrainDialog({ host, impacts }: DrainPreview): Omit<ConfirmDialogSpec, 'title'> {
+export function confirmHostDrain(view: HostView): void {
+  const { name } = view.host;
+  void showDrainDialog(name, { host: name }, (preview) => buildDrainDialog(view, preview));
+}
+
+function buildDrainDialog(
+  view: HostView,
+  { host, impacts }: DrainPreview,
+): Omit<ConfirmDialogSpec, 'title'> {
   const force = impacts.some(({ warning }) => warning !== '');
   return {
     body: (
@@ -29,6 +43,7 @@ function buildDrainDialog({ host, impacts }: DrainPreview): Omit<ConfirmDialogSp
           Callers stop picking its instances, also after they restart. No process is stopped.{' '}
           <DrainWarnings impacts={impacts} />
         </p>
+        <PrimaryHandover impacts={impacts} services={view.primaryServices} />
         {impacts.length > 0 && <ImpactTable impacts={impacts} />}
         <p class="faint">A drain does not move {DRAIN_LIMITS.join('; ')}.</p>
       </>
@@ -41,6 +56,7 @@ function buildDrainDialog({ host, impacts }: DrainPreview): Omit<ConfirmDialogSp
       }),
     button: force ? 'Drain anyway' : `Drain ${host}`,
     execute: async (inputs) => {
+      await checkDrainUnchanged(view.host);
       await sendJson('PUT', apiPath(['hosts', host, 'drain']), toDrainBody(inputs, force));
       return { text: `${host} is drained${formatUntil(inputs.choice)}.`, dedupeKey: host };
     },
@@ -50,7 +66,7 @@ function buildDrainDialog({ host, impacts }: DrainPreview): Omit<ConfirmDialogSp
 export function confirmHostUndrain({ name, drain }: HostRow): void {
   const overrideRevision = String(drain!.revision);
   showConfirmDialog({
-    title: `Undrain ${name} in ${clusterName()}?`,
+    title: `Undrain ${name}`,
     body: (
       <>
         <OverrideNote override={{ ...drain!, action: 'drain' }} />
@@ -66,9 +82,10 @@ export function confirmHostUndrain({ name, drain }: HostRow): void {
   });
 }
 
-export function confirmHostRemoval({ name, drain }: HostRow): void {
+export function confirmHostRemoval(host: HostRow): void {
+  const { name, drain } = host;
   showConfirmDialog({
-    title: `Remove ${name} from ${clusterName()}?`,
+    title: `Remove the host ${name}`,
     body: (
       <p>
         Its instances stay registered. {drain && <b>Its drain is lifted.</b>} It is listed again if
@@ -79,6 +96,7 @@ export function confirmHostRemoval({ name, drain }: HostRow): void {
     button: `Remove ${name}`,
     isDestructive: true,
     execute: async ({ reason }) => {
+      await checkDrainUnchanged(host);
       await sendJson('DELETE', apiPath(['hosts', name], { reason }));
       location.hash = buildHref('hosts');
       return { text: `${name} was removed.`, dedupeKey: name };

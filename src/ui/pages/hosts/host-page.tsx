@@ -6,7 +6,7 @@ import {
   describeSharedName,
 } from '../../../common/format/hosts.js';
 import { formatHostPort } from '../../../common/lib/net/address.js';
-import type { HostInstanceRow, HostRow } from '../../../common/model/ui-views.js';
+import type { HostInstanceRow, HostRow, HostView } from '../../../common/model/ui-views.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { InstanceState, OverrideNote } from '../../components/instance-state.js';
 import { Pager } from '../../components/list-filter.js';
@@ -33,7 +33,7 @@ export function HostPage({ name }: { readonly name: string }) {
           <bdi>{name}</bdi>
         </h1>
         <p>{formatHostState(host)}</p>
-        {frame.may.operate && <HostButtons host={host} />}
+        {frame.may.operate && <HostButtons view={view} />}
       </div>
       <HostStatus host={host} />
       {instances.length > 0 && (
@@ -90,7 +90,8 @@ function HostStatus({ host }: { readonly host: HostRow }) {
   );
 }
 
-function HostButtons({ host }: { readonly host: HostRow }) {
+function HostButtons({ view }: { readonly view: HostView }) {
+  const { host } = view;
   const { agents, drain } = host;
   return (
     <div class="right buttons">
@@ -98,7 +99,7 @@ function HostButtons({ host }: { readonly host: HostRow }) {
         <ActionButton onClick={() => confirmHostRemoval(host)}>Remove host</ActionButton>
       )}
       {drain === undefined ? (
-        <ActionButton onClick={() => confirmHostDrain(host)}>Drain host</ActionButton>
+        <ActionButton onClick={() => confirmHostDrain(view)}>Drain host</ActionButton>
       ) : (
         <ActionButton onClick={() => confirmHostUndrain(host)}>Undrain host</ActionButton>
       )}

@@ -15,7 +15,6 @@ import type {
 import {
   confirmDeregister,
   confirmDrain,
-  confirmPromote,
   getOwnOverride,
   liftOverrides,
 } from '../../components/actions.js';
@@ -32,6 +31,7 @@ import type { Listing } from '../../data/view-feed.js';
 import { formatInteger, formatPercent } from '../../format/number-format.js';
 import { renderInlineCode } from '../../layout/error-banners.js';
 import { buildHref, currentRoute, updateQuery } from '../../router.js';
+import { confirmPromote } from './primary.js';
 import './instance-table.css';
 
 /** The IDs of the instances that are selected to be drained together. */
@@ -53,9 +53,10 @@ export function InstanceTable({ view, isPrevious, selection }: InstanceTableProp
     ({ id }) => id,
     loadedSubject.current,
   );
-  const departures = view.departures.filter(({ hasReturned }) => !hasReturned);
+  const departures = view.departures.filter(({ presence }) => presence === 'absent');
   const isFiltered = view.matching < view.service.instances;
-  if (rows.length === 0 && isFiltered) return <NoMatchNotice service={view.service} />;
+  if (rows.length === 0 && isFiltered)
+    return view.otherTraffic?.matching ? null : <NoMatchNotice service={view.service} />;
   if (rows.length === 0 && departures.length === 0) return null;
   const rowsByGroup = Map.groupBy(rows, ({ row }) => row.group);
   const groups = new Map(view.groups?.map((it) => [it.name, it]));
@@ -135,7 +136,7 @@ function GroupHeader({
           </a>
         )}
         {view.frame.may.operate && drainableIds.length > 1 && (
-          <ActionButton onClick={() => confirmDrain(view.service.name, drainableIds)}>
+          <ActionButton onClick={() => confirmDrain(view, drainableIds)}>
             Drain these {formatInteger(drainableIds.length)}
           </ActionButton>
         )}
@@ -338,7 +339,7 @@ function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: S
     );
   }
   return (
-    <ActionButton onClick={() => confirmDrain(service.name, [id])}>
+    <ActionButton onClick={() => confirmDrain(view, [id])}>
       Drain<span class="visually-hidden"> {id}</span>
     </ActionButton>
   );
@@ -346,7 +347,6 @@ function RowActions({ row, view }: { readonly row: InstanceRow; readonly view: S
 
 function InstanceDetails({ row, view, selection }: RowContext & { readonly row: InstanceRow }) {
   const { id, address, port, url, zone, version, weight, tags, joined, session } = row;
-  const { service, frame } = view;
   const otherTags = Object.entries(tags).filter(([name]) => name !== 'version');
   const isSelected = selection.value.has(id);
   const toggle = () => {
@@ -390,7 +390,7 @@ function InstanceDetails({ row, view, selection }: RowContext & { readonly row: 
           <DetailItem key={name} name={name} text={text} />
         ))}
       </dl>
-      {frame.may.operate && (
+      {view.frame.may.operate && (
         <p class="buttons">
           <label>
             <input
@@ -402,9 +402,9 @@ function InstanceDetails({ row, view, selection }: RowContext & { readonly row: 
             Select for bulk drain
           </label>
           {row.primary !== undefined && row.primary !== 'current' && (
-            <ActionButton onClick={() => confirmPromote(service, row)}>Promote</ActionButton>
+            <ActionButton onClick={() => confirmPromote(view, id)}>Promote</ActionButton>
           )}
-          <ActionButton onClick={() => confirmDeregister(service, row)}>Deregister</ActionButton>
+          <ActionButton onClick={() => confirmDeregister(view, row)}>Deregister</ActionButton>
         </p>
       )}
     </div>

@@ -2,7 +2,11 @@
 import { useSignal } from '@preact/signals';
 import { formatHostPort } from '../../../common/lib/net/address.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../../common/model/limits.js';
-import type { DepartedInstanceRow, ServicePageView } from '../../../common/model/ui-views.js';
+import type {
+  DepartedInstanceRow,
+  ListPage,
+  ServicePageView,
+} from '../../../common/model/ui-views.js';
 import { confirmDrain } from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
@@ -25,6 +29,7 @@ import {
   NoInstancesNotice,
   TrafficText,
 } from './instance-table.js';
+import { PrimaryCard } from './primary.js';
 import { SubscribersTab } from './subscribers-tab.js';
 
 const GraphsTab = lazy(async () => (await import('./service-graphs.js')).GraphsTab);
@@ -35,28 +40,16 @@ const SplitPanel = lazy(async () => (await import('./split-panel.js')).SplitPane
 const SettingsForm = lazy(async () => (await import('./settings-form.js')).SettingsForm);
 
 export function ServicePage({ name }: { readonly name: string }) {
-  const { find, state, tag, zone, group, from, open, tab = '' } = currentRoute.value.query;
+  const { find, state, tag, zone, group, from, othersFrom, open } = currentRoute.value.query;
+  const { tab = '' } = currentRoute.value.query;
   const links = tab === 'subscribers' ? 'true' : '';
   const graphs = tab === 'graphs' ? 'true' : '';
-  const query = { name, find, state, tag, zone, group, from, open, links, graphs };
+  const query = { name, find, state, tag, zone, group, from, othersFrom, open, links, graphs };
   const { view, isPrevious } = useView('service', query, name);
   const selection = useSignal<ReadonlySet<string>>(new Set());
   if (view === undefined || viewError.value?.code === 'NO_NODE') return <Loading />;
-  const { service, departures, subscribers } = view;
+  const { service } = view;
   const level = getHealthLevel(service);
-  const more = view.hasMoreSubscribers ? '+' : '';
-  const tabs: readonly (readonly [string, string])[] = [
-    ['', `Instances ${formatInteger(service.instances)}`],
-    ['graphs', 'Graphs'],
-    [
-      'departures',
-      `Departures ${departures.length}${departures.length === DEPARTURES_PER_SERVICE_MAX ? '+' : ''}`,
-    ],
-    ...(subscribers === undefined
-      ? []
-      : [['subscribers', `Subscribers ${formatInteger(subscribers.length)}${more}`] as const]),
-    ['settings', 'Settings'],
-  ];
   return (
     <>
       <p class="crumbs">
@@ -71,6 +64,7 @@ export function ServicePage({ name }: { readonly name: string }) {
           {formatHealth(service)} {service.since > 0 && <Since at={service.since} />}
         </p>
       </div>
+      {view.primary && <PrimaryCard service={name} primary={view.primary} />}
       {view.regions && <RegionsCard regions={view.regions} />}
       {(service.calls || view.callsUnreachableMembers.length > 0) && (
         <section class="card">
@@ -79,26 +73,44 @@ export function ServicePage({ name }: { readonly name: string }) {
         </section>
       )}
       {view.split && <SplitPanel key={name} view={view} splitView={view.split} />}
-      <nav class="parts" aria-label={`Sections of ${name}`}>
-        {tabs.map(([value, text]) => (
-          <a
-            key={value}
-            href={buildHref('services', [name], { tab: value })}
-            aria-current={tab === value ? 'page' : undefined}
-          >
-            {text}
-          </a>
-        ))}
-      </nav>
-      {view.accessNotice !== '' && <p class="faint">{view.accessNotice}</p>}
+      <ServiceTabs view={view} tab={tab} />
       {(tab === '' || tab === 'departures') && <BlockList view={view} />}
       {tab === '' && <InstancesTab view={view} isPrevious={isPrevious} selection={selection} />}
       {tab === 'graphs' &&
         (view.graphs ? <GraphsTab name={name} graphs={view.graphs} /> : <Loading />)}
       {tab === 'departures' && <DeparturesTab view={view} />}
-      {tab === 'subscribers' && subscribers && <SubscribersTab view={view} />}
+      {tab === 'subscribers' && <SubscribersTab view={view} />}
       {tab === 'settings' && <SettingsForm key={name} view={view} />}
     </>
+  );
+}
+
+function ServiceTabs({ view, tab }: { readonly view: ServicePageView; readonly tab: string }) {
+  const { service, departures, subscribers } = view;
+  const { name } = service;
+  const subscriberCount = `${formatInteger(subscribers.length)}${view.hasMoreSubscribers ? '+' : ''}`;
+  const tabs: readonly (readonly [string, string])[] = [
+    ['', `Instances ${formatInteger(service.instances)}`],
+    ['graphs', 'Graphs'],
+    [
+      'departures',
+      `Departures ${departures.length}${departures.length === DEPARTURES_PER_SERVICE_MAX ? '+' : ''}`,
+    ],
+    ['subscribers', view.accessNotice === '' ? `Subscribers ${subscriberCount}` : 'Subscribers'],
+    ['settings', 'Settings'],
+  ];
+  return (
+    <nav class="parts" aria-label={`Sections of ${name}`}>
+      {tabs.map(([value, text]) => (
+        <a
+          key={value}
+          href={buildHref('services', [name], { tab: value })}
+          aria-current={tab === value ? 'page' : undefined}
+        >
+          {text}
+        </a>
+      ))}
+    </nav>
   );
 }
 
@@ -155,10 +167,21 @@ function InstancesTab(props: InstanceTableProps) {
       {frame.may.operate && <SelectionBar {...props} />}
       <InstanceTable {...props} />
       <Pager position={view} />
-      {view.otherTraffic?.map((text) => (
+      {view.otherTraffic && <UnlistedInstances page={view.otherTraffic} />}
+    </>
+  );
+}
+
+function UnlistedInstances({ page }: { readonly page: ListPage<string> }) {
+  if (page.matching === 0) return null;
+  return (
+    <section>
+      <h2>Other regions and unserved suspects</h2>
+      {page.rows.map((text) => (
         <TrafficText key={text} text={text} />
       ))}
-    </>
+      <Pager position={page} param="othersFrom" />
+    </section>
   );
 }
 
@@ -171,9 +194,7 @@ function SelectionBar({ view, selection }: InstanceTableProps) {
   return (
     <p class="chosen">
       {formatCount(ids.length, 'instance')} selected
-      <ActionButton onClick={() => confirmDrain(view.service.name, ids, clear)}>
-        Drain {ids.length}
-      </ActionButton>
+      <ActionButton onClick={() => confirmDrain(view, ids, clear)}>Drain {ids.length}</ActionButton>
       <button type="button" class="quiet" onClick={clear}>
         Clear selection
       </button>
@@ -229,19 +250,28 @@ function DeparturesTab({ view }: { readonly view: ServicePageView }) {
 function groupDepartures(
   departures: readonly DepartedInstanceRow[],
 ): readonly (readonly DepartedInstanceRow[])[] {
-  const groups = Map.groupBy(departures, ({ time, reason, actor, hasReturned }) =>
-    [time, reason, actor, hasReturned].join(' '),
+  const groups = Map.groupBy(departures, ({ time, reason, actor, presence }) =>
+    [time, reason, actor, presence].join(' '),
   );
   return [...groups.values()];
 }
 
+/** How a departure is shown if its ID is in the instance list again. */
+const LISTINGS = {
+  registered: { icon: 'up', one: 'It has registered again.', many: 'They have registered again.' },
+  suspect: {
+    icon: 'suspect',
+    one: 'It is served as a suspect.',
+    many: 'They are served as suspects.',
+  },
+} as const;
+
 function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[] }) {
-  const [{ time, reason, text, actor, isLoss, hasReturned }] = rows as readonly [
-    DepartedInstanceRow,
-  ];
+  const [{ time, reason, text, actor, isLoss, presence }] = rows as readonly [DepartedInstanceRow];
+  const listing = presence === 'absent' ? undefined : LISTINGS[presence];
   return (
     <li>
-      <Icon name={hasReturned ? 'up' : isLoss ? 'gone' : 'stopped'} />
+      <Icon name={listing?.icon ?? (isLoss ? 'gone' : 'stopped')} />
       <div>
         {rows.map(({ id, address, port }) => (
           <h3 key={id}>
@@ -249,10 +279,7 @@ function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[
           </h3>
         ))}
         <p>
-          {hasReturned && (
-            <b>{rows.length === 1 ? 'It has registered again.' : 'They have registered again.'}</b>
-          )}{' '}
-          {text}
+          {listing && <b>{rows.length === 1 ? listing.one : listing.many}</b>} {text}
         </p>
         <p class="faint">
           {reason}, <Moment at={time} /> (<Age of={time} /> ago)

@@ -7,6 +7,7 @@ import { useRef } from 'preact/hooks';
 import { describeLatency } from '../../../common/format/units.js';
 import type { ServiceRow, ServicesView } from '../../../common/model/ui-views.js';
 import {
+  describeNoServices,
   ERROR_RATE_THRESHOLD,
   formatHealth,
   getHealthLevel,
@@ -88,7 +89,7 @@ function NoMatchNotice({ view, isPrevious }: Listing<ServicesView>) {
   if (view.all === 0) {
     return (
       <p class="empty">
-        <b>No services are registered.</b>{' '}
+        <b>{describeNoServices(view.frame)}</b>{' '}
         <a href={buildHref('overview')}>How to register a service</a>
       </p>
     );

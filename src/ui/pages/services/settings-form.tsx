@@ -259,7 +259,7 @@ function confirmChanges(view: ServicePageView, changes: Texts, onSaved: () => vo
   const current = readTexts(view);
   const entries = Object.entries(changes);
   showConfirmDialog({
-    title: `Change the settings of ${name} in ${view.frame.cluster}?`,
+    title: `Change the settings of ${name}`,
     body: (
       <ul>
         {entries.map(([setting, text]) => (

@@ -33,7 +33,7 @@ function changeRollout(view: ServicePageView, body: object, reason: string) {
 export function confirmPause(view: ServicePageView, { stored }: RolloutView): void {
   const { name } = view.service;
   showConfirmDialog({
-    title: `Pause the rollout of ${name} in ${view.frame.cluster}?`,
+    title: `Pause the rollout of ${name}`,
     body: (
       <p>
         {formatVersionTag(stored.split)} stays at {stored.split.weight} % until the rollout is
@@ -53,7 +53,7 @@ export function confirmResume(view: ServicePageView, rollout: RolloutView): void
   const { name } = view.service;
   const { stored } = rollout;
   showConfirmDialog({
-    title: `Resume the rollout of ${name} in ${view.frame.cluster}?`,
+    title: `Resume the rollout of ${name}`,
     body: (
       <p>
         {formatVersionTag(stored.split)} has {stored.split.weight} %. The pause counts towards the
@@ -85,7 +85,7 @@ export function confirmRollBack(
   const args = ['rollout', 'undo', name, ...(hasRollbackTarget ? [] : ['--force'])];
   const risk = `No instance with ${old.versions} is healthy: start one first. After a forced rollback, ${version} keeps the traffic until the old version is healthy or served as a suspect`;
   showConfirmDialog({
-    title: `Roll back ${version} of ${name} in ${view.frame.cluster}?`,
+    title: `Roll back ${version} of ${name}`,
     body: (
       <>
         <p>
@@ -121,7 +121,7 @@ export function confirmWeight(view: ServicePageView, splitView: SplitView, weigh
   const needsConfirmation = splitView[gainingSide].suspectRisk !== undefined;
   const args = ['split', name, version, ...(needsConfirmation ? ['--force'] : [])];
   showConfirmDialog({
-    title: `Send ${weight} % of the users of ${name} to ${version} in ${view.frame.cluster}?`,
+    title: `Send ${weight} % of the users of ${name} to ${version}`,
     body: (
       <>
         <p>

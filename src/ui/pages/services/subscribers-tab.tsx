@@ -5,6 +5,7 @@ import type {
   ServicePageView,
   SubscriberRow,
 } from '../../../common/model/ui-views.js';
+import { formatCommand } from '../../components/cli-command.js';
 import { Icon } from '../../components/status-icons.js';
 import { formatPercent, formatRate } from '../../format/number-format.js';
 import { buildHref, routeToHref } from '../../router.js';
@@ -20,7 +21,7 @@ const PROTOCOL_NAMES: Readonly<Record<SubscriberProtocol, string>> = {
 
 export function SubscribersTab({ view }: { readonly view: ServicePageView }) {
   const { unreachableMembers, service, subscribers, accessNotice } = view;
-  if (accessNotice !== '') return null;
+  if (accessNotice !== '') return <p class="faint">{accessNotice}</p>;
   return (
     <>
       {unreachableMembers.length > 0 && (
@@ -54,7 +55,9 @@ export function SubscribersTab({ view }: { readonly view: ServicePageView }) {
       )}
       {view.hasMoreSubscribers && (
         <p class="pages">
-          Only {subscribers.length} subscribers are shown, those that are behind first.
+          Only {subscribers.length} subscribers are shown, those that are behind first. To list
+          more, run{' '}
+          <code>{formatCommand(['services', 'subscribers', service.name], { limit: '1000' })}</code>
         </p>
       )}
     </>

@@ -5,7 +5,6 @@
 import { describeSize } from '../../../common/format/units.js';
 import { shellQuote } from '../../../common/lib/shell-quote.js';
 import type { TreeView, ValueVersion } from '../../../common/model/ui-views.js';
-import { clusterName } from '../../components/actions.js';
 import { formatCommand } from '../../components/cli-command.js';
 import {
   type ConfirmDialogSpec,
@@ -73,10 +72,7 @@ export function confirmSave({ path, frame }: TreeView, draft: Draft): void {
   const text = fromTextarea(draft.text, draft.lineEndings);
   const nextVersion = base === undefined ? 0 : base.version + 1;
   showConfirmDialog({
-    title:
-      base === undefined
-        ? `Create ${path} in ${clusterName()}?`
-        : `Save version ${nextVersion} of ${path}?`,
+    title: base === undefined ? `Create ${path}` : `Save version ${nextVersion} of ${path}`,
     body: <DiffView before={base?.contents ?? ''} after={text} />,
     isWide: true,
     command: ({ reason }) => formatSetCommand({ path, base, text, reason }),
@@ -102,7 +98,7 @@ export function confirmSave({ path, frame }: TreeView, draft: Draft): void {
 export function confirmRestore({ path, value }: TreeView, entry: ValueVersion): void {
   const target = value === undefined ? 'a new node' : `version ${value.version + 1}`;
   const loading: ConfirmDialogSpec = {
-    title: `Restore version ${entry.version} of ${path} as ${target}?`,
+    title: `Restore version ${entry.version} of ${path} as ${target}`,
     body: <p class="faint">Loading …</p>,
     isWide: true,
     command: ({ reason }) =>
@@ -136,7 +132,7 @@ export function confirmRestore({ path, value }: TreeView, entry: ValueVersion): 
 
 export function confirmReplace(path: string, currentValue: Value, file: File): void {
   showConfirmDialog({
-    title: `Replace the value of ${path} with ${file.name}?`,
+    title: `Replace the value of ${path} with ${file.name}`,
     body: (
       <p>
         {describeSize(file.size)} will replace {describeSize(currentValue.bytes)}, byte for byte.

@@ -10,7 +10,6 @@ import {
   VALUE_HISTORY_CHANGE_BYTES_MAX,
   VALUE_HISTORY_PATH_BYTES_MAX,
 } from '../../../common/model/value-history-limits.js';
-import { clusterName } from '../../components/actions.js';
 import { formatCommand } from '../../components/cli-command.js';
 import {
   type ConfirmDialogSpec,
@@ -19,10 +18,11 @@ import {
 } from '../../components/confirm-dialog.js';
 import type { Toast } from '../../components/toasts.js';
 import { UI_ACTOR } from '../../data/actor-name.js';
-import { ApiError, request } from '../../data/api-client.js';
+import { type ApiError, request } from '../../data/api-client.js';
+import { createConflictError, fetchCurrentView } from '../../data/current-view.js';
 import { formatCount } from '../../format/number-format.js';
 import { renderInlineCode } from '../../layout/error-banners.js';
-import { buildHref, currentRoute, navigate, withQuery } from '../../router.js';
+import { buildHref, navigate } from '../../router.js';
 import type { Value } from './node-actions.js';
 import { nodeApiPath } from './stored-value.js';
 
@@ -34,7 +34,7 @@ export function confirmDelete(path: string, value: Value): void {
 function confirmDeleteLeaf(path: string, value: Value): void {
   const { version, revision, bytes, isRestorable } = value;
   showConfirmDialog({
-    title: `Delete ${path} in ${clusterName()}?`,
+    title: `Delete ${path}`,
     body: <p>{describeRestore({ values: bytes > 0 ? 1 : 0, isRestorable })}</p>,
     isDestructive: true,
     command: ({ reason }) =>
@@ -48,7 +48,7 @@ function confirmDeleteLeaf(path: string, value: Value): void {
 function confirmDeleteSubtree(path: string, value: Value): void {
   const name = lastPathSegment(path);
   const counting: ConfirmDialogSpec = {
-    title: `Delete ${path} and its subtree in ${clusterName()}?`,
+    title: `Delete ${path} and its subtree`,
     body: <p class="faint">Counting its nodes …</p>,
     confirmText: name,
     isDestructive: true,
@@ -64,7 +64,7 @@ function confirmDeleteSubtree(path: string, value: Value): void {
         return deleteNode(path, value, { query }).catch(async (error: ApiError) => {
           if (error.code !== 'BAD_VERSION') throw error;
           await loadPreview(dialog);
-          throw new ApiError(error.code, 'The subtree has changed: review it again.', false);
+          throw createConflictError('The subtree has changed: review it again.');
         });
       },
     };
@@ -81,11 +81,7 @@ function confirmDeleteSubtree(path: string, value: Value): void {
 }
 
 async function fetchSubtree(path: string): Promise<SubtreeSummary> {
-  const { namespace } = currentRoute.peek().query;
-  // The time makes the query unique, so that the member does not respond from its view cache.
-  const query = { path, subtree: 'true', namespace, time: String(Date.now()) };
-  const view: TreeView = await (await request(withQuery('views/tree', query))).json();
-  return view.subtree!;
+  return (await fetchCurrentView<TreeView>('tree', { path, subtree: 'true' })).subtree!;
 }
 
 function SubtreePreview({ subtree }: { readonly subtree: SubtreeSummary }) {

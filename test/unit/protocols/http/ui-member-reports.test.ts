@@ -2,7 +2,10 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { isFollowingLeader } from '../../../../src/common/format/member-health.js';
-import { combineReports } from '../../../../src/protocols/http/ui/member-reports.js';
+import {
+  combineReports,
+  getReportedLag,
+} from '../../../../src/protocols/http/ui/member-reports.js';
 
 const NAMES = ['r1', 'r2', 'r3'];
 
@@ -29,4 +32,14 @@ test('whenever each member last reported, one at most leads, and only its term f
     }),
     { numRuns: 1_000 },
   );
+});
+
+test("a follower's newer report does not make the leader seem behind", () => {
+  const reports = [300, 40, 10].map((index, i) => {
+    const state = { role: i === 1 ? 'leader' : 'follower', term: 1, hasQuorum: true, leader: 'r2' };
+    return { ...state, name: NAMES[i], commitIndex: index, appliedIndex: index };
+  });
+  const inputs = { local: reports[0], members: reports, reports, certificates: [] };
+  const { members } = combineReports(inputs);
+  expect(members.map((row) => getReportedLag(row, members))).toEqual([0, 0, 30]);
 });

@@ -154,7 +154,7 @@ test('an instance that deregistered and registered again is listed as departed, 
   await send('DELETE', 'services/back/instances/a');
   await register('back/a');
   const { departures: departed, instances } = await fetchView('service', 'name=back');
-  expect(departed).toMatchObject([{ id: 'a', hasReturned: true }]);
+  expect(departed).toMatchObject([{ id: 'a', presence: 'registered' }]);
   expect(redactSession(departed[0]!.text)).toMatchInlineSnapshot(
     `"It deregistered itself or closed its session: its process was stopped, its agent or mirror removed it, or the command run by \`rollcall register\` exited (session <session>, last attached through a). If that was not intended, look for a deploy, a scale-down or a crash: \`rollcall register\` reports how its command exited."`,
   );
