@@ -11,10 +11,12 @@ import { temporaryDirectory } from '../../../support/runner/temporary-directory.
 it('building the CLI’s commands does not load gRPC, which would slow down --help and --version', () => {
   const program = new URL('../../../../dist/cli/program.js', import.meta.url);
   const script = `
-    import { createRequire } from 'node:module';
+    import { registerHooks } from 'node:module';
+    const loaded = [];
+    registerHooks({ load: (url, context, next) => (loaded.push(url), next(url, context)) });
     const { createProgram } = await import('${program}');
     console.log((await createProgram()).commands.length);
-    console.log(Object.keys(createRequire('${program}').cache).join('\\n'));
+    console.log(loaded.join('\\n'));
   `;
   const [commands, ...loaded] = execFileSync(
     process.execPath,

@@ -323,8 +323,8 @@ async function watchUntilError(respond: (isWatch: boolean, response: ServerRespo
 /** Writes data until the client closes the connection. */
 function writeForever(response: ServerResponse): void {
   const chunk = Buffer.alloc(1024 * 1024, ' ');
-  const writeNextChunk = (): void => {
-    if (!response.destroyed) response.write(chunk, writeNextChunk);
+  const writeNextChunk = (error?: Error | null): void => {
+    if (!error) response.write(chunk, writeNextChunk);
   };
   writeNextChunk();
 }
