@@ -164,16 +164,11 @@ describe('a program that depends on the package', () => {
   });
 
   test('importing the packed SDK loads no server, CLI or metrics dependency', async () => {
-    const hooks = `import { writeSync } from 'node:fs';
-      export async function resolve(specifier, context, next) {
-        const found = await next(specifier, context);
-        writeSync(1, found.url + '\\n');
-        return found;
-      }`;
-    const main = `import { createRequire, register } from 'node:module';
-      register('data:text/javascript,' + encodeURIComponent(${JSON.stringify(hooks)}));
+    const main = `import { registerHooks } from 'node:module';
+      const urls = [];
+      registerHooks({ load: (url, context, next) => (urls.push(url), next(url, context)) });
       await import('rollcall');
-      console.log(Object.keys(createRequire(import.meta.url).cache).join('\\n'));`;
+      console.log(urls.join('\\n'));`;
     await write('loads.mjs', main);
     const loaded = (await runNode('loads.mjs')).split('\n');
     expect(loaded.some((url) => url.includes('/rollcall/dist/library/client/'))).toBe(true);
