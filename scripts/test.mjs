@@ -27,7 +27,7 @@ Runs the default tier, or the test files of any tier whose paths contain a PATH.
   -t, --name TEXT  only tests whose titles match this regular expression
   -u, --update     regenerate snapshots
   --seed N         the seed of all tiers except the default one (default: ${DEFAULT_SEED})
-  --node WHICH     on another Node.js: a version such as 24, or a path
+  --node WHICH     on another Node.js: a version such as 26.1, or a path
   --timings        list the slowest files`;
 
 /** How long the event loop may stay busy after the last test before that counts as a leak. */

@@ -14,12 +14,8 @@ jobs:
     runs-on: ubuntu-latest
     # .ci/run installs its tools as root on Debian, which these images provide.
     container:
-      image: node:${{ matrix.node }}-bookworm
+      image: node:26-bookworm
       options: --init --cap-add SYS_PTRACE
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 24, 26]
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
@@ -33,7 +29,6 @@ jobs:
       fail-fast: false
       matrix:
         runner: [macos-latest, windows-latest]
-        node: [20, 26]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 30
     steps:
@@ -42,7 +37,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       - run: npm run test:platform
       - if: runner.os == 'macOS'
         run: npm test

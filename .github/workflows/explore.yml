@@ -18,7 +18,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - run: npm run test:explore -- --minutes 60
       # The run has appended its failures to these files.
       - if: failure()

@@ -49,7 +49,7 @@ export async function buildImageArchive(folder, version, reportStep) {
     run('cp', [join(folder, `rollcall-${version}.tgz`), work]);
     const dockerfile = join(DOCKER_DIR, 'Dockerfile');
     reportStep('fetching Node.js for the container image');
-    const node = ensureNodeInstalled('24');
+    const node = ensureNodeInstalled('26');
     reportStep('building the container image, which takes minutes; the packages are ready');
     const image = buildImage({ dockerfile, context: work, folder: work, node });
     reportStep('compressing the container image');

@@ -21,7 +21,7 @@ const TIMEOUT_MS = 120_000;
 function build(dir) {
   npm(['pack', '--ignore-scripts', '--pack-destination', dir], { cwd: root });
   const dockerfile = join(DOCKER_DIR, 'Dockerfile');
-  return buildImage({ dockerfile, context: dir, folder: dir, node: ensureNodeInstalled('24') });
+  return buildImage({ dockerfile, context: dir, folder: dir, node: ensureNodeInstalled('26') });
 }
 
 /**

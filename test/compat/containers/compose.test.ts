@@ -14,7 +14,7 @@ import { temporaryDirectory } from '../../support/runner/temporary-directory.js'
 import { hasCommand } from '../../support/system/languages.js';
 
 const GUIDE = 'docs/guides/containers.md';
-const NODE_VERSION = '24.16.0';
+const NODE_VERSION = '26.10.0';
 const TIMEOUT = { timeout: 900_000 };
 
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: 60_000, interval: 500 });

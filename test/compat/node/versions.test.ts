@@ -1,14 +1,11 @@
-/**
- * Runs the `npm test` tiers on the other supported Node.js release lines, installed from
- * conda-forge.
- */
+/** Runs the `npm test` tiers on the oldest supported Node.js that conda-forge has. */
 import { expect, test } from 'vitest';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { hasCommand } from '../../support/system/languages.js';
 import { MINUTE_MS, runTool } from '../../support/system/tools.js';
 
-test.for([22, 24, 26])(
-  'the unit, protocol and smoke tests pass on Node.js %i',
+test.for(['26.1'])(
+  'the unit, protocol and smoke tests pass on Node.js %s',
   { timeout: 15 * MINUTE_MS },
   async (version, context) => {
     skipIfMissing(context, hasCommand('micromamba') ? undefined : 'not installed: micromamba');
