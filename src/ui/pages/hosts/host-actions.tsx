@@ -23,7 +23,9 @@ async function checkDrainUnchanged({ name, drain: seen }: HostRow): Promise<void
   const { drain } = (await fetchCurrentView<HostView>('host', { name })).host;
   if (drain === undefined || drain.revision === seen?.revision) return;
   const reason = drain.reason && ` (${drain.reason})`;
-  throw createConflictError(`${name} has a newer drain by ${formatActor(drain.actor)}${reason}.`);
+  throw createConflictError(
+    `${name} has a newer drain by ${formatActor(drain.actor) || 'another user'}${reason}.`,
+  );
 }
 
 export function confirmHostDrain(view: HostView): void {
