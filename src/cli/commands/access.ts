@@ -10,7 +10,6 @@ import { isInlineKeySet } from '../../common/codec/jwt-issuer.js';
 import { parseGrant } from '../../common/codec/rbac-grant.js';
 import { describeTime } from '../../common/format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
-import { decodeText, NOT_UTF8_MESSAGE } from '../../common/lib/file-text.js';
 import {
   ACCESS_MODES,
   type AccessMode,
@@ -43,7 +42,7 @@ import {
   printRows,
   printText,
 } from '../output.js';
-import { readPayload } from '../values/node-data.js';
+import { resolveIssuerKeys } from '../values/issuer-keys.js';
 
 const IDENTITY_HELP =
   'cert:NAME, token:NAME, jwt:ISSUER:SUBJECT, group:ISSUER:GROUP, digest:USER:HASH, ip:RANGE, or anonymous for all clients';
@@ -422,7 +421,7 @@ async function setIssuer(
 ): Promise<void> {
   const { audience, usernameClaim, groupsClaim, signInScopes, signInPrompt } = options;
   const { access } = client.admin;
-  const keys = await resolveKeys(options.keys);
+  const keys = resolveIssuerKeys(options.keys);
   const revision = await access.setIssuer(
     name,
     { issuer: url, audience, keys, usernameClaim, groupsClaim, signInScopes, signInPrompt },
@@ -438,16 +437,6 @@ async function setIssuer(
       ? 'members keep retrying'
       : 'members keep retrying; for a private CA, restart them with NODE_EXTRA_CA_CERTS; if the issuer is the Kubernetes cluster that they run in, run this again with --keys kubernetes; if they cannot reach that server, with --keys @FILE',
   );
-}
-
-async function resolveKeys(source: string | undefined): Promise<string | undefined> {
-  if (source === undefined || source === KUBERNETES_KEYS || URL.canParse(source)) return source;
-  const bytes = await readPayload(source);
-  try {
-    return decodeText(bytes);
-  } catch {
-    throw new UsageError(`--keys ${source} ${NOT_UTF8_MESSAGE}`, 'nothing was changed');
-  }
 }
 
 function findAccessMode(rules: readonly AccessRuleView[]): AccessMode {

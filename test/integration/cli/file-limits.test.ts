@@ -7,6 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { loadConfig } from '../../../src/agent/config/load-config.js';
 import { readDeclarations, validateExport } from '../../../src/cli/commands/apply/files.js';
 import { APPLY_BYTES_MAX, APPLY_RESOURCES_MAX } from '../../../src/cli/limits.js';
+import { JWKS_BYTES_MAX } from '../../../src/common/model/limits.js';
 import { instance, setUp, toYaml } from './apply-setup.js';
 
 const NESTED = `${'['.repeat(2_000)}${']'.repeat(2_000)}`;
@@ -91,17 +92,25 @@ test("the exported JSON Schema gives a key's type, although files may quote it",
   expect(properties.name.description).toContain('SERVICE/ID');
 });
 
-test('the keys of an issuer may have a byte order mark, but not be UTF-16', async () => {
+test('the key file of an issuer may have a byte order mark, but must be a key set in UTF-8', async () => {
   const { run, dir } = await setUp();
   const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const text = JSON.stringify({ keys: [publicKey.export({ format: 'jwk' })] });
   const path = join(dir, 'keys.json');
   const setKeys = async (content: string | Buffer) => {
     writeFileSync(path, content);
-    await run(`access issuer set ci https://ci.invalid --audience a --keys @${path}`);
+    await run(`access issuer set ci https://127.0.0.1:1 --audience a --keys @${path}`);
     return run('export');
   };
   expect(await setKeys(`\uFEFF${text}`)).toBe(await setKeys(text));
   const utf16 = Buffer.from(`\uFEFF${text}`, 'utf16le');
-  await expect(setKeys(utf16)).rejects.toThrow(`${path} is not UTF-8`);
+  await expect(setKeys(utf16)).rejects.toThrow(`${path}: is not UTF-8`);
+  // A failed download leaves an empty file, which must not replace the keys with discovery.
+  const before = await run('export');
+  await expect(setKeys('')).rejects.toThrow(`${path}: is not a JSON Web Key Set`);
+  await expect(setKeys(text.padEnd(JWKS_BYTES_MAX + 1))).rejects.toThrow(
+    `${path}: is larger than the limit of 64 KiB`,
+  );
+  expect(await run('export')).toBe(before);
+  await setKeys(text.padEnd(JWKS_BYTES_MAX));
 });
