@@ -1,11 +1,15 @@
 /** Tests `rollcall xds bootstrap`, and what other commands report about xDS clients. */
 
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { rootCertificates } from 'node:tls';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Failure, UsageError } from '../../../src/cli/errors.js';
 import { createProgram } from '../../../src/cli/program.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
 import { AdsClient } from '../../support/protocols/xds/ads-client.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+import { CertificateDir } from '../../support/security/credentials.js';
 
 async function run(...args: string[]) {
   using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
@@ -66,6 +70,34 @@ describe('rollcall xds bootstrap', () => {
     await expect(getMetadata('--instance-ca', '/a.pem')).rejects.toThrow(UsageError);
   });
 
+  test.each([
+    ['--instance-ca', ['--envoy']],
+    ['--ca', ['--envoy']],
+    ['--ca', []],
+  ])('checks that the client can read the file of %s with %j', async (option, flags) => {
+    using dir = new CertificateDir();
+    vi.stubEnv('ROLLCALL_CA', '');
+    const path = join(dir.path, 'ca.pem');
+    const print = () => run('xds', 'bootstrap', '--server', '127.0.0.1:1', ...flags, option, path);
+    expect((await print()).notes).toContain(`cannot read ${path}`);
+    const pem = `${rootCertificates[0]}\n`;
+    for (const content of [pem, pem.replaceAll('\n', '\r\n'), `\uFEFF# a\n${pem}${pem}`]) {
+      writeFileSync(path, content);
+      expect((await print()).notes).not.toContain(path);
+    }
+    for (const content of [
+      '',
+      `\uFEFF${pem}`,
+      `${pem}\uFEFF${pem}`,
+      pem.replaceAll('\n', '\r'),
+      pem.replace(/^/gm, '  '),
+      Buffer.from(pem, 'utf16le'),
+    ]) {
+      writeFileSync(path, content);
+      await expect(print()).rejects.toThrow(`cannot load ${path}`);
+    }
+  });
+
   test('includes the token and the client certificate only with --with-credentials', async () => {
     useTls();
     const ca = { ca_certificate_file: '/tls/ca.pem' };
@@ -86,9 +118,9 @@ describe('rollcall xds bootstrap', () => {
   test('warns if the file contains a client certificate as well as a token', async () => {
     useTls();
     const args = ['xds', 'bootstrap', ...REMOTE, '--with-credentials'];
-    expect((await run(...args)).notes).toContain('/tls/cert.pem');
+    expect((await run(...args)).notes).toContain('both the token and /tls/cert.pem');
     vi.stubEnv('ROLLCALL_TOKEN', '');
-    expect((await run(...args)).notes).toBe('');
+    expect((await run(...args)).notes).not.toContain('both the token');
   });
 
   test.each([

@@ -18,6 +18,7 @@ import { type Command, resolveEndpoints, withClient } from '../../command-helper
 import { Failure, UsageError } from '../../errors.js';
 import { note, printObject } from '../../output.js';
 import { buildEnvoyBootstrap, buildGrpcBootstrap, type TlsFiles } from './bootstrap-files.js';
+import { checkPemFile } from './pem-files.js';
 
 const XDS_PORT = LISTENERS.find(({ name }) => name === 'xds')!.port;
 const ENVOY_LISTEN_DEFAULT = '127.0.0.1:10000';
@@ -115,6 +116,8 @@ async function printBootstrap(command: Command, flags: BootstrapFlags): Promise<
     flags.envoy === undefined
       ? buildGrpcBootstrap(config)
       : buildEnvoyBootstrap(config, flags.envoy);
+  for (const path of new Set([...Object.values(tls ?? {}), instanceCa]))
+    if (path) checkPemFile(path);
   await printObject(bootstrap, 'json');
   // An administrator's certificate in the environment is easily included by accident.
   const certificate = tls?.certificate_file;
