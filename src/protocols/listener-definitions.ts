@@ -26,6 +26,8 @@ export interface ListenerSetting {
   /** The error message for an invalid value. */
   readonly rule: string;
   readonly isValid: (text: string) => boolean;
+  /** Whether the text is separated by commas, so that a file may give it as a list. */
+  readonly isList?: boolean;
 }
 
 export interface ListenerDefinition {
@@ -80,6 +82,7 @@ export const IP_RANGES_VALIDATION = {
   rule: 'must be IP addresses or CIDR ranges, such as 10.0.0.0/8,::1',
   isValid: (text: string) =>
     text.split(',').every((range) => parseIpRange(range.trim()) !== undefined),
+  isList: true,
 };
 
 const CONSUL_TRUSTED_PROXIES: ListenerSetting = {

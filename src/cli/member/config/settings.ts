@@ -25,6 +25,7 @@ import {
   IP_RANGES_VALIDATION,
   LISTENERS,
   type ListenerDefinition,
+  type ListenerSetting,
   OPTIONAL_LISTENERS,
 } from '../../../protocols/listener-definitions.js';
 import type { BackupPlan } from '../../../server/backup/schedule.js';
@@ -100,6 +101,8 @@ interface ListenerConfig extends ListenerDefinition {
   readonly choices?: ProtocolSettings;
 }
 
+type TextRule = Pick<ListenerSetting, 'isValid' | 'rule' | 'isList'>;
+
 const HOST_RULE = 'must be a host name or an IP address, without a port';
 
 const BACKUP_EVERY_MS_MIN = 60_000;
@@ -110,6 +113,15 @@ const BACKUP_EVERY_MS_MIN = 60_000;
  */
 const stringSchema = (isValid: (stringSchema: string) => boolean, rule: string) =>
   v.pipe(v.string(rule), v.check(isValid, rule));
+/** Creates a schema for comma-separated text, which a file may also give as a YAML list. */
+const listSchema = (schema: v.GenericSchema): v.GenericSchema =>
+  v.pipe(
+    v.unknown(),
+    v.transform((value) => (v.is(v.array(v.string()), value) ? value.join(',') : value)),
+    schema,
+  );
+const textSettingSchema = ({ isValid, rule, isList }: TextRule): v.GenericSchema =>
+  isList ? listSchema(stringSchema(isValid, rule)) : stringSchema(isValid, rule);
 const integerUpTo = (max: number) => integerSchema(1, max, `must be an integer from 1 to ${max}`);
 
 const DIRECTORY_SCHEMA = pathSchema('must be a directory');
@@ -136,25 +148,29 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   ),
   'regions-dir': DIRECTORY_SCHEMA,
   'data-dir': DIRECTORY_SCHEMA,
-  'initial-members': v.pipe(
-    v.custom<string | Record<string, unknown>>(
-      isTextOrMap,
-      'must be a list of members with their HOST:PORT addresses',
-    ),
-    v.rawTransform<string | Record<string, unknown>, readonly InitialMember[]>(
-      ({ dataset, addIssue, NEVER }) => {
-        const { members, errors } = parseInitialMembers(dataset.value);
-        for (const message of errors) addIssue({ message });
-        return errors.length === 0 ? members : NEVER;
-      },
+  'initial-members': listSchema(
+    v.pipe(
+      v.custom<string | Record<string, unknown>>(
+        isTextOrMap,
+        'must be a list of NAME=HOST:PORT, or a map of names to HOST:PORT',
+      ),
+      v.rawTransform<string | Record<string, unknown>, readonly InitialMember[]>(
+        ({ dataset, addIssue, NEVER }) => {
+          const { members, errors } = parseInitialMembers(dataset.value);
+          for (const message of errors) addIssue({ message });
+          return errors.length === 0 ? members : NEVER;
+        },
+      ),
     ),
   ),
-  join: v.pipe(
-    stringSchema(
-      (list) => splitList(list).every((address) => splitAddress(address)),
-      'must be peer addresses of members, HOST:PORT,HOST:PORT',
+  join: listSchema(
+    v.pipe(
+      stringSchema(
+        (list) => splitList(list).every((address) => splitAddress(address)),
+        'must be peer addresses of members, HOST:PORT,HOST:PORT',
+      ),
+      v.transform(splitList),
     ),
-    v.transform(splitList),
   ),
   ...PEER_AUTH_SETTINGS,
   listen: stringSchema(isHost, HOST_RULE),
@@ -168,7 +184,7 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
         ? []
         : [[protocol.name, BOOLEAN_SCHEMA] as const]),
       ...getProtocolSettings(protocol).map(
-        ({ fullName, rule, isValid }) => [fullName, stringSchema(isValid, rule)] as const,
+        (setting) => [setting.fullName, textSettingSchema(setting)] as const,
       ),
       [
         getPortSettingName(protocol),
@@ -179,14 +195,16 @@ const SETTINGS: Readonly<Record<string, v.GenericSchema>> = {
   insecure: BOOLEAN_SCHEMA,
   'initial-admin-token-file': FILE_SCHEMA,
   'open-metrics': BOOLEAN_SCHEMA,
-  'allowed-hosts': v.pipe(
-    stringSchema(
-      (list) => splitList(list).every(isHost),
-      'must be host names without ports, as in rollcall,rollcall.example.com',
+  'allowed-hosts': listSchema(
+    v.pipe(
+      stringSchema(
+        (list) => splitList(list).every(isHost),
+        'must be host names without ports, as in rollcall,rollcall.example.com',
+      ),
+      v.transform(splitList),
     ),
-    v.transform(splitList),
   ),
-  'consul-checks': stringSchema(IP_RANGES_VALIDATION.isValid, IP_RANGES_VALIDATION.rule),
+  'consul-checks': textSettingSchema(IP_RANGES_VALIDATION),
   'max-connections': integerUpTo(1_000_000),
   'backup-dir': DIRECTORY_SCHEMA,
   'backup-every': stringSchema(
