@@ -24,7 +24,7 @@ type Token = TemplateSpans[number];
 
 const SERVICE_SECTION = /^service\s+(\S.*)$/;
 /** No service has a slash in its name, so a URL is never one. */
-const SERVICE_URL = /^(https?):\/\/([^/]*)(.*)$/;
+const SERVICE_URL = /^(https?):\/\/([^/]*)(.*)$/i;
 const MAP_FIELD = /^(tags|ports)\.(.+)$/;
 /**
  * Characters that are escaped in rendered values. Servers control their IDs and tags, so these must
@@ -146,7 +146,8 @@ function validateToken(token: Token, context: ParseContext): Token {
 
 /** Returns the section with this name, and records it if it is the first. */
 function addSection(name: string, { sectionByName }: ParseContext): Section {
-  const [, protocol, service = name, basePath = ''] = SERVICE_URL.exec(name) ?? [];
+  const [, scheme, service = name, basePath = ''] = SERVICE_URL.exec(name) ?? [];
+  const protocol = scheme?.toLowerCase();
   const declared = protocol === undefined ? undefined : getUrlParts({ protocol, basePath });
   const section = sectionByName.get(name) ?? { name, service, declared, fields: new Set() };
   sectionByName.set(name, section);

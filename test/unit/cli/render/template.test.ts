@@ -147,6 +147,7 @@ describe('TLS and base paths', () => {
   it.each([
     ['http://web', '{{ipPort}}', [1]],
     ['https://web/', '{{ipPort}}', [2]],
+    ['HTTPS://web', '{{ipPort}}', [2]],
     ['http://web/shop', '{{ipPort}}', [3]],
     ['https://web/shop', '{{url}}', [4]],
     ['web', '{{ipPort}}', [1]],
