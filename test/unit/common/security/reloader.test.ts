@@ -12,6 +12,7 @@ import type {
   Credentials,
 } from '../../../../src/common/security/tls/credentials.js';
 import { mentioning } from '../../../support/assertions/errors.js';
+import { createAuthority } from '../../../support/security/certificates.js';
 import {
   CertificateDir,
   type CertKeyPair,
@@ -78,6 +79,20 @@ it('a half-finished renewal keeps the old credentials and logs one error until i
   await reloader.reload();
   expect(reloader.reloadError).toBeUndefined();
   expect(reloads).toHaveLength(1);
+});
+
+it('the reloader keeps its CAs if the new file has only the intermediate CA', async () => {
+  const root = createAuthority('root');
+  const intermediate = root.createIntermediate('issuing');
+  const { certificate, key } = intermediate.issue('r1');
+  reloader.close();
+  certDir.files({ cert: certificate + intermediate.certificate, key }, root.certificate);
+  reloader = await CredentialReloader.open(files, { log });
+  const { ca: trustedCas } = reloader.current;
+  writeFileSync(files.ca, intermediate.certificate);
+  await reloader.reload();
+  expect(reloader.reloadError).toEqual(mentioning(files.ca, 'CN=issuing'));
+  expect(reloader.current.ca).toBe(trustedCas);
 });
 
 it('restoring the old certificate files clears the reload error', async () => {
