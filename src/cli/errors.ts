@@ -252,7 +252,7 @@ export const CAUSES = {
     code: 'DENIED',
     // Members identify a client by its IP address if it presented no credentials.
     pattern: /not permitted: (ip:\S+|anonymous) (does not have the permission|has no role) /,
-    hint: 'no token was sent: set ROLLCALL_TOKEN or --token-file, run `rollcall login`, or use a certificate with --cert and --key',
+    hint: 'no token was sent: set ROLLCALL_TOKEN, give --token-file a file that is not empty, run `rollcall login`, or use a certificate with --cert and --key',
   },
   blockedId: {
     code: 'DENIED',

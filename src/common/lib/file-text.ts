@@ -17,11 +17,15 @@ export class InvalidFileError extends Error {
   }
 }
 
-export const NOT_UTF8_MESSAGE =
+const NOT_UTF8_MESSAGE =
   'is not UTF-8 text: save it as UTF-8, not as UTF-16 (which Windows PowerShell writes) or ANSI';
 
-/** Decodes UTF-8, and drops a byte order mark. Throws an InvalidFileError for other bytes. */
+/**
+ * Decodes UTF-8, and drops a byte order mark. Throws an InvalidFileError for other bytes, and for
+ * NUL. No text has one, but the UTF-16 that PowerShell's `>>` appends is valid UTF-8 otherwise.
+ */
 export function decodeText(bytes: Uint8Array): string {
+  if (bytes.includes(0)) throw new InvalidFileError(NOT_UTF8_MESSAGE);
   try {
     return UTF8_DECODER.decode(bytes);
   } catch {

@@ -19,7 +19,7 @@ import {
   type YAMLError,
   type YAMLMap,
 } from 'yaml';
-import { formatSizeLimit, InvalidFileError, NOT_UTF8_MESSAGE } from '../lib/file-text.js';
+import { formatSizeLimit, InvalidFileError } from '../lib/file-text.js';
 import { YAML_ALIASED_LENGTH_MAX, YAML_DEPTH_MAX, YAML_DOCUMENT_LENGTH_MAX } from './limits.js';
 
 export interface YamlDocument {
@@ -82,8 +82,6 @@ function* parseWithinLimits(text: string, lines: LineCounter): Generator<Token> 
   lines.addNewLine(0);
   let documentOffset = 0;
   for (const lexeme of new Lexer().lex(text)) {
-    // YAML allows no NUL. PowerShell's `>>` appends such text to a file that was valid.
-    if (lexeme.includes('\0')) throw errorAt(lines, parser.offset, NOT_UTF8_MESSAGE);
     const { offset, stack } = parser;
     const [previousRoot] = stack;
     for (const token of parser.next(lexeme)) {

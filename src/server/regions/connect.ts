@@ -24,8 +24,9 @@ export async function connectToRegion(
     directory === undefined ? [] : FILES.map((name) => join(directory, `${region}.${name}`));
   const readFiles = () => Promise.all(paths.map(readIfPresent));
   const files = await readFiles();
-  const [ca, certificate, key, tokenBytes] = files;
-  const token = tokenBytes === undefined ? '' : readTokenFile(paths[FILES.indexOf('token')]!);
+  // The SDK gets paths, so that its errors name the file.
+  const [ca, certificate, key, tokenPath] = paths.map((path, i) => files[i] && path);
+  const token = tokenPath === undefined ? '' : readTokenFile(tokenPath);
   // Every option is set for which the SDK would otherwise use the member's own environment.
   const client = connectInternal(endpoints, {
     label: LINK_LABEL,

@@ -11,6 +11,7 @@ import { openTokenFile } from '../../../src/agent/token-file.js';
 import { useContext } from '../../../src/cli/cluster-contexts.js';
 import { readDeclarations } from '../../../src/cli/commands/apply/files.js';
 import { readScenario } from '../../../src/cli/commands/bench/scenario.js';
+import { ConsulClient } from '../../../src/cli/commands/mirror/consul-client.js';
 import { readSourceToken } from '../../../src/cli/commands/mirror/source-token.js';
 import { readNodes } from '../../../src/cli/import/ndjson.js';
 import { readInitialAdminHash } from '../../../src/cli/member/config/initial-admin-token.js';
@@ -28,7 +29,7 @@ interface FileKind {
   readonly text: string;
   read(path: string): unknown;
   /** Replacements that do not change the result. */
-  readonly spellings?: [string, string][];
+  readonly spellings?: [string | RegExp, string][];
   /** Replacements that are refused, and the cause that the error names. */
   readonly mistakes?: [string, string, string][];
   /** For the ways of saving that this kind refuses, the cause that the error names. */
@@ -51,9 +52,15 @@ const SAVINGS: Record<string, Edit> = {
   'blanks at the ends of lines': (text) => text.replaceAll('\n', ' \t\n'),
   'UTF-16': toUtf16,
   'big-endian UTF-16': (text) => toUtf16(text).swap16(),
+  'UTF-16 without a byte order mark': (text) => toUtf16(text).subarray(2),
+  "UTF-16 appended by PowerShell's >>": (text) =>
+    Buffer.concat([Buffer.from(text), toUtf16(text).subarray(2)]),
 };
-const NOT_UTF8 = { 'UTF-16': 'not UTF-8', 'big-endian UTF-16': 'not UTF-8' };
-const NOT_PEM = { CR: 'is corrupt', 'UTF-16': 'expected PEM', 'big-endian UTF-16': 'expected PEM' };
+const NOT_UTF8 = Object.fromEntries(
+  Object.keys(SAVINGS)
+    .filter((title) => title.includes('UTF-16'))
+    .map((title) => [title, 'save it as UTF-8, not as UTF-16']),
+);
 const TOKEN = `rct_admin.${'a'.repeat(43)}\n`;
 
 async function readServiceFile(path: string) {
@@ -85,8 +92,6 @@ const YAML_MISTAKES: [string, string, string][] = [
   ['8080', '"C:\\data"', 'put a Windows path in single quotes'],
   ['\n  ', '\n\t', 'Tabs are not allowed as indentation'],
   [': ', ':\u00A0', 'no-break space'],
-  // PowerShell's `>>` appends UTF-16 without a byte order mark.
-  ['8080\n', '8080\n#\0 \0b\0\r\0\n\0', 'not UTF-8'],
 ];
 
 const pemKind = (part: 'cert' | 'key' | 'ca'): FileKind => ({
@@ -98,8 +103,11 @@ const pemKind = (part: 'cert' | 'key' | 'ca'): FileKind => ({
     const result = await credentials.read({ [part]: path });
     return { ...result, key: result.key.reveal() };
   },
-  spellings: [['-----BEGIN', 'Bag Attributes\n    friendlyName: café\n-----BEGIN']],
-  refusals: NOT_PEM,
+  spellings: [
+    ['-----BEGIN', 'Bag Attributes\n    friendlyName: café\n-----BEGIN'],
+    // A block that was copied out of a YAML file is indented.
+    [/^/gm, '    '],
+  ],
 });
 
 const KINDS: Record<string, FileKind> = {
@@ -157,7 +165,7 @@ checks:
   },
   "a member's configuration": {
     name: 'r1.yaml',
-    text: '# a\nname: "1"\ndata-dir: /data\ninitial-members:\n  "1": 127.0.0.1:8656\nhttp-port: 8080\nopen-metrics: true\nlog-level: info\njoin-secret-file: /s\njoin-secret-mode: accept\n',
+    text: '# a\nname: "1"\ndata-dir: /data\ninitial-members:\n  "1": 127.0.0.1:8656\nhttp-port: 8080\nopen-metrics: true\nlog-level: info\njoin-secret-file: /s\njoin-secret-mode: accept\njoin: a:1,b:1\nallowed-hosts: c,d\nconsul-checks: 10.0.0.0/8,::1\ndns: true\ndns-from: 10.0.0.1,10.0.0.2\n',
     read: async (config) => {
       const { parsed } = await readSettings({ config }, {});
       if (!parsed.ok) throw new Error(parsed.errors.join('\n'));
@@ -174,11 +182,18 @@ checks:
       ['true', '"true"'],
       ['info', 'INFO'],
       ['accept', 'Accept'],
+      ['"1": 127', '- 1=127'],
+      ['a:1,b:1', '[a:1, b:1]'],
+      ['c,d', '\n  - c\n  - d'],
+      ['10.0.0.0/8,::1', '[10.0.0.0/8, "::1"]'],
+      ['10.0.0.1,10.0.0.2', '[10.0.0.1, 10.0.0.2]'],
     ],
     mistakes: [
       ...YAML_MISTAKES,
       ['true', 'yes', 'must be true or false'],
       ['log-level', 'Log-Level', 'did you mean log-level?'],
+      ['/data', '[/a, /b]', 'data-dir must be a directory'],
+      ['c,d', '[c, [d]]', 'allowed-hosts must be host names'],
       ['/data', '"C:\\rollcall"', 'put a Windows path in single quotes'],
     ],
   },
@@ -297,7 +312,7 @@ describe.each(Object.entries(KINDS))('%s', (_, kind) => {
     check(edit(text), refusals[title]),
   );
   for (const [from, to] of spellings)
-    test(`reads ${JSON.stringify(to)} as ${JSON.stringify(from)}`, () =>
+    test(`reads ${JSON.stringify(to)} as ${JSON.stringify(String(from))}`, () =>
       check(text.replace(from, to)));
   for (const [from, to, cause] of mistakes)
     test(`refuses ${JSON.stringify(to)} for ${JSON.stringify(from)}`, () =>
@@ -318,8 +333,20 @@ test('a service file in HCL is refused in any letter case', async () => {
   await expect(readServiceFile(save('web.HCL', 'service {}'))).rejects.toThrow('HCL is not');
 });
 
-test("a region's token in UTF-16 is refused before anything is sent", async () => {
-  const path = save('east.token', toUtf16(TOKEN));
-  const target = { region: 'east', endpoints: [], namespace: '' };
-  await expect(connectToRegion(target, dirname(path))).rejects.toThrow(`${path}: is not UTF-8`);
+test.each(['east.token', 'east.ca.crt'])(
+  "a region's %s in UTF-16 is refused by name",
+  async (name) => {
+    const path = save(name, toUtf16(TOKEN));
+    const target = { region: 'east', endpoints: ['127.0.0.1:1'], namespace: '' };
+    const connection = connectToRegion(target, dirname(path));
+    await expect(connection).rejects.toThrow(path);
+    await expect(connection).rejects.toThrow('not as UTF-16');
+  },
+);
+
+test("the directory of Consul's CAs may also have binary files", () => {
+  const dir = dirname(save('ca.pem', readFileSync(credentials.files.ca)));
+  writeFileSync(join(dir, 'cacerts'), Buffer.from([0xfe, 0xed, 0, 0]));
+  const env = { CONSUL_HTTP_SSL: 'true', CONSUL_CAPATH: dir };
+  expect(() => new ConsulClient('127.0.0.1:1', env)[Symbol.dispose]()).not.toThrow();
 });

@@ -11,6 +11,7 @@ import { loadSecureContext } from '../../../client/core/secure-context.js';
 import { CONSUL_RESPONSE_CHARACTERS_MAX } from '../../../common/model/client-limits.js';
 import { fetchDirectly } from '../../../common/security/direct-fetch.js';
 import { listSystemCas } from '../../../common/security/tls/client-trust.js';
+import { CERTIFICATE_PATTERN } from '../../../common/security/tls/credentials.js';
 import type { ConsulPort, ConsulServiceData } from '../../../protocols/consul-common/metadata.js';
 import { readBodyUpTo } from './source-interface.js';
 import { readSourceToken } from './source-token.js';
@@ -153,7 +154,11 @@ function createTlsAgent(env: NodeJS.ProcessEnv): Agent {
 function concatenateFiles(dir: string): Uint8Array {
   const names = readdirSync(dir, { recursive: true, encoding: 'utf8' });
   const files = names.map((name) => join(dir, name)).filter((path) => statSync(path).isFile());
-  return Buffer.from(files.map((file) => readFileSync(file, 'utf8')).join('\n'));
+  // Such a directory may have binary files too, such as Java's key store.
+  const blocks = files.flatMap(
+    (file) => readFileSync(file, 'utf8').match(CERTIFICATE_PATTERN) ?? [],
+  );
+  return Buffer.from(blocks.join('\n'));
 }
 
 function parseBoolean(env: NodeJS.ProcessEnv, variable: string): boolean | undefined {

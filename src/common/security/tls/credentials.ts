@@ -138,8 +138,24 @@ export function parseKeyPair(texts: Pick<CredentialFiles, 'cert' | 'key'>, files
   return { chain, key: new Secret(key.export({ type: 'pkcs8', format: 'pem' }).toString()) };
 }
 
+/**
+ * Removes indentation and CR, which OpenSSL rejects. Text outside the blocks may be in any 8-bit
+ * encoding, but a NUL means UTF-16 or DER, whose blocks would be skipped silently.
+ */
+function normalizePem(text: string, path: string): string {
+  if (text.includes('\0'))
+    throw invalidArgument(
+      `${path} is not PEM text: save it as UTF-8, not as UTF-16 (which Windows PowerShell writes), ` +
+        'or convert it from DER or PKCS #12 with `openssl`',
+    );
+  return text
+    .split(/\r\n?|\n/)
+    .map((line) => line.trim())
+    .join('\n');
+}
+
 function parsePrivateKey(text: string, path: string): KeyObject {
-  const [block, kind] = PRIVATE_KEY_PATTERN.exec(text) ?? [];
+  const [block, kind] = PRIVATE_KEY_PATTERN.exec(normalizePem(text, path)) ?? [];
   if (block === undefined)
     throw invalidArgument(
       `${path} contains no private key: expected PEM, -----BEGIN PRIVATE KEY-----`,
@@ -291,7 +307,7 @@ export function parseCertificates(
   text: string,
   path: string,
 ): [X509Certificate, ...X509Certificate[]] {
-  const blocks = text.match(CERTIFICATE_PATTERN) ?? [];
+  const blocks = normalizePem(text, path).match(CERTIFICATE_PATTERN) ?? [];
   const [firstCertificate, ...otherCertificates] = blocks.map((block, i) => {
     try {
       return new X509Certificate(block);
