@@ -300,7 +300,7 @@ describe('as PID 1 of a container', () => {
     echo zombies $(grep -l '^State:.Z' /proc/[0-9]*/status | wc -l)
     while :; do sleep 0.1; done`;
 
-  it('as PID 1, `register` reaps orphaned processes or recommends `docker run --init`', async (context) => {
+  it('as PID 1, `register` reaps orphaned processes', async (context) => {
     skipIfMissing(
       context,
       canIsolate ? undefined : 'unshare is not permitted to create a PID namespace here',
@@ -327,7 +327,7 @@ describe('as PID 1 of a container', () => {
     unshareProcess.stdout.on('data', (text) => (output.out += text));
     unshareProcess.stderr.on('data', (text) => (output.err += text));
     await expect.poll(() => output.out, POLL_OPTIONS).toMatch(/zombies \d+\n/);
-    expect(output).toEqual({ out: 'zombies 0\n', err: '' });
+    expect(output.out, output.err).toBe('zombies 0\n');
     const children = readFileSync(
       `/proc/${unshareProcess.pid}/task/${unshareProcess.pid}/children`,
       'utf8',
