@@ -43,7 +43,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --profile DIR       write the members' CPU profiles there and summarize the leader's
   --dir DIR           directory for member data (default: a temporary directory on disk)
   --no-build          measure dist/ as it is
-  --node WHICH        Node.js version or /path/to/node; published results use 24
+  --node WHICH        Node.js version or /path/to/node
 `;
 
 /** The flags that override a setting, which has the flag's name in camel case, with their parsers. */
