@@ -197,9 +197,11 @@ describe("commands and programs run in the demo's directory", () => {
 
   test('the README agent example registers a Python server and calls it through the proxy', async () => {
     const [port, proxyPort] = await freePorts(2);
-    const ports = `--proxy-port ${proxyPort} --consul-port auto --dns-port auto --xds-port auto`;
+    // `rollcall dev` listens on the default ports of all the agent's other listeners.
+    for (const name of ['http', 'consul', 'dns', 'xds'])
+      expect(AGENT).toContain(`--${name}-port off`);
     const script = AGENT.replaceAll('npx --no rollcall', `"${process.execPath}" "${MAIN}"`)
-      .replace(' agent ', ` agent ${ports} `)
+      .replace(' agent ', ` agent --proxy-port ${proxyPort} `)
       .replaceAll('8001', `${port}`)
       .replace('8658', `${proxyPort}`);
     const env = { ...environment, XDG_STATE_HOME: dir };
