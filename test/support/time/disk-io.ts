@@ -13,7 +13,9 @@ function countPendingCalls(owner: object, names: readonly string[]): void {
     const call = Reflect.get(owner, name);
     Reflect.set(owner, name, (...args: unknown[]) => {
       const result = call(...args);
-      if (result instanceof Promise) {
+      // A streamed source may wait for the clock, and Node.js lists each of its writes.
+      const isStreamed = args.some((arg) => Symbol.asyncIterator in Object(arg));
+      if (result instanceof Promise && !isStreamed) {
         pendingCalls++;
         result.then(onSettled, onSettled);
       }
