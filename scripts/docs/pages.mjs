@@ -4,7 +4,7 @@ import { dirname, extname, join, posix } from 'node:path';
 import { listFiles, root } from '../staleness.mjs';
 
 /** Files that are not on the site. A link to one becomes text. */
-const SOURCE_CODE = /^(src|test|scripts|findings|\.)/;
+const SOURCE_CODE = /^(src|test|scripts|\.)/;
 const IMAGE = /\.(png|svg)$/;
 const LANGUAGES = { '.mjs': 'js', '.proto': 'proto', '.sh': 'sh', '.yaml': 'yaml', '.ts': 'ts' };
 /** Matches a code block or span, which stays unchanged, or else a link. */

@@ -94,6 +94,7 @@ function parseOpaqueFields(body: EurekaBody): EurekaMetadata {
 function parsePorts(body: EurekaBody) {
   const port = parsePort(body, 'port', true);
   const securePort = parsePort(body, 'securePort', port === undefined);
+  // The plain port wins, because flask-eureka-client enables a secure port on an HTTP server too.
   const isSecure = securePort?.isEnabled === true && !(port?.isEnabled && port.number > 0);
   const number = (isSecure ? securePort : port)?.number ?? 0;
   if (number === 0) {

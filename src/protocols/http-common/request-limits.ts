@@ -180,7 +180,8 @@ export function serializePipelined(
 /**
  * Reads a request body. Stops early with TOO_LARGE if it exceeds `bytesMax`, or with OVERLOADED if
  * the client is over its share of the memory. The body counts until `outgoing` closes, because a
- * request may wait for the leader for seconds.
+ * request may wait for the leader for seconds. Hono's `bodyLimit` fails on every chunked body unless
+ * the global `Request` is replaced.
  */
 export async function readBody(
   { incoming, outgoing }: { readonly incoming: IncomingMessage; readonly outgoing: Writable },

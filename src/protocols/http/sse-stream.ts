@@ -262,8 +262,8 @@ export class EventStream {
 
   /**
    * Sends the response headers and starts the stream. Over HTTP/1.1 it uses chunked encoding,
-   * because some clients otherwise hold back events until their read buffer is full (see
-   * findings/requests-buffers-unchunked-streams.sh).
+   * because some clients, such as Python's `requests`, otherwise hold back events until their read
+   * buffer is full.
    */
   #open(): void {
     const { httpVersion, httpVersionMajor } = this.#response.req;

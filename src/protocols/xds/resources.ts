@@ -196,6 +196,7 @@ function toOutlierDetection({ fields }: Settings): OutlierDetection | undefined 
     maxEjectionPercent: { value: read('maxPercent') },
     enforcingSuccessRate: { value: 0 },
     enforcingFailurePercentage: { value: 100 },
+    // Always set, because grpc-js does not apply the default and then ejects nothing.
     failurePercentageThreshold: { value: Math.min(failurePercent, FAILURE_THRESHOLD_MAX) },
     failurePercentageMinimumHosts: { value: EJECTION_HOSTS_MIN },
     failurePercentageRequestVolume: { value: read('minRequests') },

@@ -1,7 +1,8 @@
 /**
  * Mirror source that reads Kubernetes Services through a watch on their EndpointSlices. It relists
  * after each watch, so it depends neither on how long the API server retains changes nor on
- * detecting a dead connection.
+ * detecting a dead connection. That also covers a restored API server, which accepts a watch from a
+ * resource version in its future and then sends no events.
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
