@@ -1,6 +1,7 @@
 /**
- * The exceptions to the invariants, as predicates over the ground truth. Each is one row of the
- * table in docs/internals/guarantees.md, which gives its reason.
+ * The exceptions to the invariants of docs/internals/guarantees.md, as predicates over the ground
+ * truth. Each names the invariants that it limits, and its reason. `OUTAGE_EXCEPTIONS` in
+ * `invariants.ts` has those of J.
  */
 
 import type { Defect } from './scenario.js';
@@ -21,7 +22,11 @@ import { hasThirdVersion, type Rollout, type Versions } from './truth/versions.j
 const BURST_MIN = 3;
 const BURST_WINDOW_MS = 60_000;
 
-/** Exception: no session or check can show that the server does not respond. */
+/**
+ * Exception to A, B and F: no session or check can show that the server does not respond, as for a
+ * static instance, or another service has taken the address of a probed instance. A probe cannot
+ * tell which process responds, and one process may serve two services.
+ */
 export function isFaultHidden(server: Server): boolean {
   const isPassing = getPeriod(server).condition === 'passing';
   const isServedRegardless = server.reuse !== undefined && server.service.settings.failOpen;
@@ -32,7 +37,10 @@ export function isFaultHidden(server: Server): boolean {
   );
 }
 
-/** Exception: the server may be a suspect, and its successor is still registering. */
+/**
+ * Exception to A and B: the server may be a suspect, and another service has just started at its
+ * address and is still registering. Only that registration shows that another process responds.
+ */
 export function awaitsSuccessor(truth: Truth, server: Server): boolean {
   const successor = truth.findListener(getEndpoint(server));
   if (successor === undefined || successor.service === server.service) return false;
@@ -41,7 +49,10 @@ export function awaitsSuccessor(truth: Truth, server: Server): boolean {
   return hasTimedOut && isRegistering;
 }
 
-/** Exception: the operator has asked to serve more than the healthy instances. */
+/**
+ * Exception to A: fewer instances are healthy than `--minimum-healthy`, by which the operator
+ * prefers suspects to overloading the rest.
+ */
 export function isBelowMinimumHealthy({ servers, settings }: Service, healthy: number): boolean {
   // Once its session has expired, an owner has nothing to deregister, and the suspect stays.
   const mayStaySuspect = ({ kind, history }: Server) =>
@@ -51,12 +62,18 @@ export function isBelowMinimumHealthy({ servers, settings }: Service, healthy: n
   return healthy * 100 < settings.minimumHealthy * known.length;
 }
 
-/** Exception: a restore has brought the server back, and its TTL has not elapsed since. */
+/**
+ * Exception to A: a restore has brought the server back, and the TTL of its check has not elapsed
+ * since. It may be alive and report that rarely.
+ */
 export function isServedAsRestored({ isRestored }: Server): boolean {
   return isRestored;
 }
 
-/** Exception: the server has timed out, and is not among the suspects that are the last resort. */
+/**
+ * Exception to C: the server has timed out, and another one is healthy, even outside the caller's
+ * filter. The timeout is then more likely real. `--minimum-healthy` serves it.
+ */
 export function isUnservedSuspect(truth: Truth, server: Server): boolean {
   return !isSuspect(truth, server) || mayHaveHealthyInstance(truth, server.service);
 }
@@ -73,7 +90,10 @@ export function outranksStaleCopies(truth: Truth, server: Server): boolean {
   return burst.length >= BURST_MIN;
 }
 
-/** Exception: the server has registered in a new session, and has passed no check since. */
+/**
+ * Exception to C: the server has registered in a new session, and has passed no check since. It may
+ * be a process that hangs at its start.
+ */
 export function awaitsFirstCheck(server: Server): boolean {
   const hasSession = server.kind === 'session-check' || TRAITS[server.kind].reporter === 'agent';
   return hasSession && getPeriod(server).contact === 'regained';
@@ -140,7 +160,8 @@ export function hasBeenHealthy(truth: Truth, { history }: Server): boolean {
 }
 
 /**
- * Exception: the server asked to be deregistered after a long failure, and does not register again.
+ * Exception to C: a check has failed for its `DeregisterCriticalServiceAfter`, or timed out for the
+ * suspect timeout beyond that. The owner asked for the removal, and does not register again.
  */
 export function hasExpiredAsCritical(truth: Truth, server: Server): boolean {
   const { kind, history, service, sharedAtMs } = server;
@@ -164,8 +185,9 @@ export function hasExpiredAsCritical(truth: Truth, server: Server): boolean {
 }
 
 /**
- * Exception: another machine reports the same host name and the same instance IDs, or has done so
- * while this one's agent still cannot reclaim them.
+ * Exception to A, C, D and E: another machine reports the same host name and the same instance IDs,
+ * or has done so while this one's agent still cannot reclaim them. They compete for the same
+ * registrations, and a copied disk has the same agent ID. `rollcall hosts` warns of it.
  */
 export function hasNamesake(truth: Truth, { host }: Pick<Server, 'host'>): boolean {
   if (host.agentName === undefined) return false;
@@ -180,7 +202,10 @@ export function hasNamesake(truth: Truth, { host }: Pick<Server, 'host'>): boole
   return truth.getNamesakes(host).length > 0 || (!canReclaim && hadNamesake());
 }
 
-/** Exception: the server may be a suspect, and an operator has given the healthy ones no traffic. */
+/**
+ * Exception to A: the server may be a suspect, and the only healthy versions are at 0 % or await
+ * their rollout. A partition must not release an untested or failed version.
+ */
 export function outranksIdleVersion(
   truth: Truth,
   server: Server,
@@ -194,7 +219,11 @@ export function outranksIdleVersion(
   return mayBeSuspect && !healthy.some(isProven) && !server.service.servers.every(isProven);
 }
 
-/** Exception: a blind `--verify` command has passed, or the old version was no better. */
+/**
+ * Exception to G: the old version was no better or has no results, or a `--verify` command that
+ * tests nothing has passed while callers' reports are absent, late or inconclusive. A version is
+ * judged against its predecessor, and the operator has declared the command to be evidence.
+ */
 export function isDefectHidden(
   truth: Truth,
   service: Service,
@@ -211,7 +240,11 @@ export function isDefectHidden(
   return versions.hasBlindVerifier && (lacksEvidence || mayBeAvoided);
 }
 
-/** Exception: members count instances in memory, and only while the service routes by version. */
+/**
+ * Exception to H: members count instances in memory, and only while the service routes by version,
+ * so they miss those that left earlier or before a restart. `--expect` states the number
+ * permanently.
+ */
 export function mayForgetSize(truth: Truth, versions: Versions): boolean {
   const hasPolicy = versions.progress.split || versions.approved;
   return !hasPolicy || !truth.hasAllMembers;

@@ -1,6 +1,15 @@
 /**
  * Invariant I, which judges the region that calls reach. To add a rule, append it to `REGION_RULES`.
  * Within that region, its own ground truth judges the calls by the rules in `invariants.ts`.
+ *
+ * The invariant also means the following:
+ *
+ * - At any time, a caller uses one region, which is its own or one that it imports from directly.
+ *   A primary is local unless the lookup names a region.
+ * - Over a working link, A, B, D and E hold for copies. Departed instances have none, and the
+ *   smaller side of a remote split gets no calls while both of its versions are healthy.
+ * - Without a route to a remote quorum, the copies stay listed as suspects, as a last resort.
+ * - Copies do not count as local instances, and `status` lists a service that has failed over.
  */
 import { hasNamesake, isFaultHidden } from './exceptions.js';
 import {

@@ -1,6 +1,19 @@
 /**
  * The invariants that judge the decisions of a rollout: G, and parts of E, F and H. To add one,
  * append it to `TRANSITION_RULES`.
+ *
+ * For versions, C, E, F and J also mean the following, from 3 s after a rollout's decision:
+ *
+ * - A version at 0 % gets no traffic while the other version of its split is healthy, nor does an
+ *   unapproved one beside the approved one. Every other version gets traffic.
+ * - `status` reports idle instances, and a finished rollout's split expires neither early nor late.
+ * - A command for another version never ends a rollout.
+ * - A paused rollout does not advance, and without `--force` none is rolled back to a version
+ *   without healthy instances.
+ * - A good version with enough instances and traffic is promoted if nothing disturbs it. One outage
+ *   of both versions does not roll it back.
+ * - At its progress deadline, a step has ended or is held. `status` and a metric show the phase,
+ *   and `held` raises an alert.
  */
 import { hasNamesake, isDefectHidden } from './exceptions.js';
 import { isCandidate, isRegistered, type Violation } from './invariants.js';
