@@ -120,11 +120,10 @@ async function saveAndRestore(site: Site): Promise<void> {
 }
 
 async function diagnose(site: Site): Promise<void> {
-  const page = 'docs/operations/diagnosis.md';
   const run = (block: string) => site.run(WORKSTATION, `${redirectDoctor(block)}cat doctor.txt`);
-  for (const block of [findShellBlock(page, 'status'), findShellBlock(RUNBOOK, 'status')])
-    expect(await run(block)).toMatch(/survives 1 member failure.*node7.*^ok\b/ms);
-  await run(findShellBlock(page, '--bundle'));
+  const status = await run(findShellBlock(RUNBOOK, 'status'));
+  expect(status).toMatch(/survives 1 member failure.*node7.*^ok\b/ms);
+  await run(findShellBlock(RUNBOOK, '--bundle'));
   const bundle = await site.run(WORKSTATION, 'zcat trouble.json.gz');
   expect(bundle).toContain('kernel upgrade');
   expect(bundle).not.toMatch(/rct_|PRIVATE KEY|\brps\b/);

@@ -193,9 +193,8 @@ test('the backup guide saves, verifies and restores a backup', TIMEOUT, async (c
 test('the operations guides show the status, events, diagnosis and metrics', TIMEOUT, async () => {
   const { shell } = await startWithWeb();
   for (const [page, marker] of [
-    ['diagnosis', 'rollcall status'],
-    ['diagnosis', '--bundle'],
     ['runbook', 'rollcall status'],
+    ['runbook', '--bundle'],
     ['operating', 'rollcall status'],
   ] as const) {
     // The findings of `doctor` depend on this machine, so only its summary is required.
