@@ -1,9 +1,10 @@
 /** The changes that local clients make, and who may make them. */
 import { findAuthenticatedIdentity } from '../../common/admission/fair-share.js';
 import { validateText } from '../../common/codec/command-field-codecs.js';
-import { SERVICES_ROOT } from '../../common/codec/instance.js';
+import { SERVICES_ROOT, servicePath } from '../../common/codec/instance.js';
 import { validateCheckReport } from '../../common/codec/instance-extension.js';
 import { toValidationError } from '../../common/codec/validation-error.js';
+import type { Verb } from '../../common/model/access.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
 import {
   applyExtensionSpec,
@@ -39,6 +40,7 @@ import type { Entry, InstanceTable } from './instance-table.js';
 import { IDENTITIES_MAX, INSTANCES_MAX } from './limits.js';
 
 const DEREGISTRATION = { isDeregistration: true };
+const OPERATE_ALL = { verb: 'operate', path: SERVICES_ROOT } as const;
 
 export class ApiInstances implements LocalInstances {
   readonly #context: AgentContext;
@@ -72,22 +74,26 @@ export class ApiInstances implements LocalInstances {
     const token = this.#authenticate(caller);
     const key = toKey(registration.spec);
     const predecessor = await this.#findPredecessor(table.get(key)?.record, token);
-    const { entry, record, previous, attempt } = await table.change(async () => {
+    const { record, previous, attempt } = await table.change(async () => {
       const previous = table.get(key)?.record;
       if (previous === undefined) this.#requireCapacity(token);
-      else requireApiOwner(previous, previous.token === token ? token : (predecessor ?? token));
+      else if (predecessor === undefined || previous.token !== predecessor)
+        requireApiOwner(previous, token);
       const record = this.#toRecord(registration, previous, token);
       this.#rejectIdsOfFiles(record, registration.checks);
       const entry = await this.#put(record);
       for (const { id } of registration.checks) entry.checks.restartTtl(id);
       const isClusterDown = this.#context.client.state === 'DEGRADED';
-      return { entry, record, previous, attempt: isClusterDown ? undefined : entry.lastWrite };
+      return { record, previous, attempt: isClusterDown ? undefined : entry.lastWrite };
     });
     const error = await attempt;
     if (error === undefined || !isRejection(error)) return;
     await table.change(async () => {
-      if (table.get(key) !== entry || entry.record.incarnation !== record.incarnation) return;
-      await (previous === undefined ? table.discard(entry) : table.set(previous));
+      const entry = table.get(key);
+      if (entry?.record.incarnation !== record.incarnation) return;
+      if (previous === undefined) return table.discard(entry);
+      // The rejection may have been the first sign that the token has expired.
+      await table.set({ ...previous, ...(entry.record.isDelegated && { isDelegated: true }) });
     });
     throw error;
   }
@@ -190,22 +196,25 @@ export class ApiInstances implements LocalInstances {
   ): Promise<string | undefined> {
     if (record?.token === undefined || record.file !== undefined) return undefined;
     if (token === undefined || token === record.token) return undefined;
-    const identity = findAuthenticatedIdentity((await this.#explain(token)).identities);
+    const query = { verb: 'register', path: servicePath(record.spec.service) } as const;
+    const { identities, isAllowed, mode } = await this.#explain(token, query);
+    const identity = findAuthenticatedIdentity(identities);
     const mayReplace = await this.#explain(record.token).then(
       ({ identities }) =>
         identity !== undefined && findAuthenticatedIdentity(identities) === identity,
-      // The registration of a token that is no longer valid is about to end.
-      (error) => (isRollcallError(error, 'UNAUTHENTICATED') ? true : Promise.reject(error)),
+      // Any token that may register the service can replace one that is no longer valid.
+      (error) =>
+        isRollcallError(error, 'UNAUTHENTICATED')
+          ? isAllowed || mode !== 'enforce'
+          : Promise.reject(error),
     );
     return mayReplace ? record.token : undefined;
   }
 
-  /** Asks the cluster for the identities of a token, and whether it may operate all services. */
-  #explain(token: string | undefined) {
+  /** Asks the cluster for the identities of a token, and whether it has a permission. */
+  #explain(token: string | undefined, query: { verb: Verb; path: string } = OPERATE_ALL) {
     const client = this.#context.connect({ token });
-    return client.admin.access
-      .explain({ verb: 'operate', path: SERVICES_ROOT })
-      .finally(() => client.close());
+    return client.admin.access.explain(query).finally(() => client.close());
   }
 
   /** Maintenance of the host affects every identity, so a token must be that of an operator. */
@@ -241,11 +250,13 @@ export class ApiInstances implements LocalInstances {
     token: string | undefined,
   ): InstanceRecord {
     const stamp = this.#stamp;
+    const acceptedRevision = previous?.token === token ? previous?.acceptedRevision : undefined;
     const keeps = replaceChecks ? {} : ({ keepsOtherChecks: true } as const);
     return {
       spec: { ...spec, registeredAt: previous?.spec.registeredAt ?? stamp.time },
       file: undefined,
       token,
+      ...(acceptedRevision !== undefined && { acceptedRevision }),
       incarnation: this.#table.nextIncarnation(),
       ...(previous?.isReplaced && { isReplaced: true }),
       extension: applyExtensionSpec(previous?.extension, { checks, protocolData, ...keeps }, stamp),
@@ -290,6 +301,10 @@ function requireOwner(record: InstanceRecord, token: string | undefined): void {
   if (record.container !== undefined) {
     const text = `${toKey(record.spec)} is defined by the labels of a container: stop the container, or use \`rollcall drain\``;
     throw new RollcallError('DENIED', text);
+  }
+  if (record.token === token && record.isDelegated) {
+    const text = `the token of ${toKey(record.spec)} has expired: register it again with a valid token`;
+    throw new RollcallError('UNAUTHENTICATED', text, { reason: 'TOKEN_EXPIRED' });
   }
   if (record.token === token) return;
   const text =

@@ -39,6 +39,10 @@ export interface InstanceRecord {
   readonly container?: { readonly id: string; readonly startedAt: string };
   /** Undefined stands for the agent's own credentials. */
   readonly token: string | undefined;
+  /** For the token of a local client: a revision at which the cluster has accepted it. */
+  readonly acceptedRevision?: number | undefined;
+  /** Set once that token has expired. The agent then keeps the instance with its own credentials. */
+  readonly isDelegated?: boolean | undefined;
   /** Orders the registrations of this agent. It is unrelated to the cluster's revisions. */
   readonly incarnation: number;
   /** Set while another registration has taken over the ID. */

@@ -6,7 +6,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { DesiredInstance, Registration } from '../../client/index.js';
 import { isRoutable } from '../../common/catalog/routing.js';
+import { parseToken } from '../../common/codec/api-token.js';
 import type { Check } from '../../common/health/check-loop.js';
+import { OUTLASTS_EXPIRY_VERSION } from '../../common/model/access-versions.js';
 import { overloadedError, RollcallError } from '../../common/model/errors.js';
 import { getMaintenanceReason } from '../../common/model/extension-changes.js';
 import { type CheckResult, type Probe, pickResult } from '../../common/model/health-check.js';
@@ -118,11 +120,11 @@ export class InstanceTable {
     const { sessions, instanceFiles, bootId } = this.#deps;
     try {
       // Fail before the write if the token cannot be used.
-      sessions.get(record.token);
+      sessions.get(record);
       await instanceFiles.write(toKey(record.spec), toStoredInstance(record, bootId));
       return this.apply(record);
     } finally {
-      sessions.closeIfUnused(record.token);
+      sessions.closeIfUnused(record);
     }
   }
 
@@ -138,7 +140,7 @@ export class InstanceTable {
   /** Applies a record without storing it. */
   apply(record: InstanceRecord): Entry {
     const key = toKey(record.spec);
-    const session = this.#deps.sessions.get(record.token);
+    const session = this.#deps.sessions.get(record);
     const previous = this.#entries.get(key);
     const isMoved = previous !== undefined && previous.session !== session;
     const isTakeover = isMoved && canTakeOver(previous, record);
@@ -302,7 +304,7 @@ export class InstanceTable {
     for await (const { state, error } of entry.registration?.states() ?? []) {
       this.#applyRefusedHostChecks(entry);
       if (state === 'REPLACED' || state === 'REGISTERED')
-        this.#setReplaced(entry, state === 'REPLACED');
+        this.#recordOutcome(entry, state === 'REPLACED');
       if (state === 'REGISTERED' && error === undefined) entry.loggedError = undefined;
       if (error === undefined) continue;
       if (state === 'DEREGISTERED') this.#end(entry, 'deregistered', error.message);
@@ -310,10 +312,17 @@ export class InstanceTable {
     }
   }
 
-  #setReplaced(entry: Entry, isReplaced: boolean): void {
+  /** Stores that the cluster has accepted the instance, or that another has taken its ID. */
+  #recordOutcome(entry: Entry, isReplaced: boolean): void {
     void this.#changeEntry(entry, () => {
       const { isReplaced: _, ...record } = entry.record;
-      void this.set({ ...record, ...(isReplaced && { isReplaced }) });
+      const acceptedRevision = record.acceptedRevision ?? entry.registration!.revision;
+      const isAccepted = hasClientToken(record) && acceptedRevision > 0;
+      void this.set({
+        ...record,
+        ...(isReplaced && { isReplaced }),
+        ...(isAccepted && { acceptedRevision }),
+      });
     });
   }
 
@@ -343,18 +352,42 @@ export class InstanceTable {
     };
   }
 
-  /** A local client's registration ends when its token is refused. All others are retried. */
+  /** A local client's registration ends when its token is revoked. All others are retried. */
   #onRegistrationError(entry: Entry, error: RollcallError): void {
-    const { spec, file, token } = entry.record;
-    const isAuthError = error.code === 'UNAUTHENTICATED' || error.code === 'DENIED';
-    if (isAuthError && file === undefined && token !== undefined)
-      return this.#end(entry, 'denied', error.message);
+    const { spec, file, isDelegated } = entry.record;
+    if (hasClientToken(entry.record)) {
+      if (error.code === 'DENIED') {
+        const context = isDelegated ? 'its token has expired, and the agent cannot keep it: ' : '';
+        return this.#end(entry, 'denied', context + error.message);
+      }
+      if (error.code === 'UNAUTHENTICATED' && !isDelegated)
+        return void this.#onTokenRefused(entry, error);
+    }
     if (!isRejection(error) || entry.loggedError === error.code) return;
     entry.loggedError = error.code;
     this.#deps.context.logger.warn(
       { event: 'agent.registration_failed', service: spec.service, id: spec.id, file },
       `cannot register ${toKey(spec)}, and will retry: ${error.message}`,
     );
+  }
+
+  /**
+   * Expiry ends only the right to write, so an instance that the token has registered moves to a
+   * session with the agent's credentials. That needs members that remove it at a revocation.
+   */
+  async #onTokenRefused(entry: Entry, error: RollcallError): Promise<void> {
+    const { client, logger } = this.#deps.context;
+    const { spec, token } = entry.record;
+    const isExpired = error.reason === 'TOKEN_EXPIRED' && parseToken(token!) !== undefined;
+    const status = isExpired ? await client.status().catch(() => undefined) : undefined;
+    const canDelegate = (status?.clusterVersion ?? 0) >= OUTLASTS_EXPIRY_VERSION;
+    await this.#changeEntry(entry, () => {
+      if (!canDelegate || entry.record.acceptedRevision === undefined)
+        return this.#remove(entry, 'denied', error.message);
+      const text = `the token of ${toKey(spec)} has expired; the agent keeps it registered`;
+      logger.info({ service: spec.service, id: spec.id }, text);
+      void this.set({ ...entry.record, isDelegated: true });
+    });
   }
 
   #end(entry: Entry, reason: RemovalReason, detail: string): void {
@@ -383,7 +416,7 @@ export class InstanceTable {
     const remove = () => session.remove(pendingRegistration, failure);
     const removal = (takeover?.then(remove) ?? remove()).then(() => {
       if (this.#removals.get(key) === removal) this.#removals.delete(key);
-      this.#deps.sessions.closeIfUnused(record.token);
+      this.#deps.sessions.closeIfUnused(record);
     });
     this.#removals.set(key, removal);
   }
@@ -398,6 +431,10 @@ function canTakeOver({ record, registration }: Entry, next: InstanceRecord): boo
   return (
     address === next.spec.address && port === next.spec.port && registration?.isSynced === true
   );
+}
+
+function hasClientToken({ file, token }: InstanceRecord): boolean {
+  return file === undefined && token !== undefined;
 }
 
 function isServed(registration: Registration | undefined): boolean {

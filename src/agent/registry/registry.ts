@@ -103,7 +103,7 @@ export async function startRegistry(
     prepare: async (services, invalidFiles = []) => fileServices.prepare(services, invalidFiles),
     findRefusals: () => fileServices.findRefusals(),
     listRefused: () => table.entries.flatMap(toRefusal),
-    getConnectionFault: () => sessions.get(undefined).connectionFault,
+    getConnectionFault: () => sessions.get().connectionFault,
     report: (report) => sessions.report.set(report),
     leave: () => stop('leave'),
     close: () => stop('detach'),

@@ -4,6 +4,7 @@ import type { StoredSession } from '../../client/api/client.js';
 import type { InternalClient } from '../../client/api/internal.js';
 import { ObservableValue } from '../../client/core/observable.js';
 import type { DesiredInstance, Registration } from '../../client/index.js';
+import { parseToken } from '../../common/codec/api-token.js';
 import { type Backoff, equalJitterDelayMs } from '../../common/lib/backoff.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import { type AgentReport, EMPTY_REPORT } from '../../common/model/agent-problems.js';
@@ -11,6 +12,7 @@ import { isHostEntry } from '../../common/model/host-checks.js';
 import { isRejection, toRollcallError } from '../../common/model/registration-errors.js';
 import { formatAgentLabel } from '../../common/model/session.js';
 import type { InstanceRef } from '../../protocols/api/managed-instances.js';
+import type { InstanceRecord } from './instance-record.js';
 import { PRUNE_WAIT_MS } from './limits.js';
 import type { RegistryContext } from './registry-deps.js';
 import type { StateFiles } from './state-files.js';
@@ -21,17 +23,30 @@ const PRUNE_POLL_MS = 100;
 /** A registration that may still wait for its predecessor. Undefined if it could not be made. */
 export type PendingRegistration = Promise<Registration | undefined>;
 
-export interface SessionFile {
-  /** Undefined stands for the agent's own credentials. */
-  readonly token: string | undefined;
+/** The fields of an instance that select its session. */
+type SessionOwner = Pick<InstanceRecord, 'token' | 'isDelegated' | 'acceptedRevision'>;
+
+export interface SessionFile extends SessionOwner {
   readonly session: StoredSession;
+}
+
+const AGENT: SessionOwner = { token: undefined };
+
+function toSessionKey({ token = '', isDelegated }: SessionOwner): string {
+  return isDelegated ? `expired\n${token}` : token;
+}
+
+function toClientOptions({ token, isDelegated, acceptedRevision }: SessionOwner, host: string) {
+  if (!isDelegated) return { token, label: formatAgentLabel(host) };
+  const delegator = { identity: `token:${parseToken(token!)!.name}`, revision: acceptedRevision! };
+  return { token: undefined, label: formatAgentLabel(host, delegator) };
 }
 
 /** The session of one identity. */
 export class IdentitySession {
   readonly #context: RegistryContext;
   readonly #files: StateFiles<SessionFile>;
-  readonly #token: string | undefined;
+  readonly owner: SessionOwner;
   readonly #client: InternalClient;
   readonly #sessionOptions: { readonly sessionTimeoutMs: number; readonly graceMs: number };
   readonly #registrations = new Set<PendingRegistration>();
@@ -44,21 +59,24 @@ export class IdentitySession {
   constructor(
     context: RegistryContext,
     files: StateFiles<SessionFile>,
-    { token, session: stored }: { readonly token: string | undefined; session?: StoredSession },
+    { token, isDelegated, acceptedRevision }: SessionOwner,
+    stored?: StoredSession,
   ) {
     const { host, sessionTimeoutMs } = context.settings;
     this.#context = context;
     this.#files = files;
-    this.#token = token;
+    const owner = { token, ...(isDelegated && { isDelegated, acceptedRevision }) };
+    this.owner = owner;
     this.#sessionOptions = { sessionTimeoutMs, graceMs: 0 };
     this.#needsPruning = stored !== undefined;
     let current = stored;
     const save = async (session: StoredSession | undefined): Promise<void> => {
       current = session;
-      if (!this.#isStoreReleased) await files.tryWrite(token ?? '', session && { token, session });
+      if (!this.#isStoreReleased)
+        await files.tryWrite(toSessionKey(owner), session && { ...owner, session });
     };
     const sessionStore = { load: () => current, save };
-    this.#client = context.connect({ token, sessionStore, label: formatAgentLabel(host) });
+    this.#client = context.connect({ ...toClientOptions(owner, host), sessionStore });
   }
 
   get connectionFault(): InternalClient['connectionFault'] {
@@ -67,7 +85,7 @@ export class IdentitySession {
 
   /** The agent's own session is always open, because it tells the cluster that the agent is up. */
   get isUnused(): boolean {
-    return this.#token !== undefined && this.#registrations.size === 0 && !this.#needsPruning;
+    return this.owner.token !== undefined && this.#registrations.size === 0 && !this.#needsPruning;
   }
 
   /**
@@ -124,7 +142,7 @@ export class IdentitySession {
   /** Deregisters the instances of an earlier run, once all current ones have been adopted. */
   async prune(): Promise<void> {
     const { signal } = this.#closeController;
-    if (!this.#needsPruning && this.#token !== undefined) return;
+    if (!this.#needsPruning && this.owner.token !== undefined) return;
     for (let attempts = 0; !signal.aborted && !(await this.#tryPrune()); attempts++) {
       const delayMs = equalJitterDelayMs(PRUNE_BACKOFF, attempts, this.#context.random);
       await sleep(this.#context.time, delayMs, signal);
@@ -143,7 +161,10 @@ export class IdentitySession {
   async close(): Promise<void> {
     this.#closeController.abort();
     this.#isStoreReleased = true;
-    await Promise.all([this.#files.tryWrite(this.#token ?? '', undefined), this.#client.close()]);
+    await Promise.all([
+      this.#files.tryWrite(toSessionKey(this.owner), undefined),
+      this.#client.close(),
+    ]);
   }
 
   /** Disconnects, and leaves the session and its instances for the next run. */
@@ -160,7 +181,7 @@ export class IdentitySession {
       return true;
     } catch (error) {
       // The cluster itself removes the instances of a token that it refuses.
-      return this.#token !== undefined && isRejection(toRollcallError(error));
+      return this.owner.token !== undefined && isRejection(toRollcallError(error));
     }
   }
 }
@@ -175,8 +196,8 @@ export class Sessions {
   readonly report = new ObservableValue(EMPTY_REPORT);
   readonly #context: RegistryContext;
   readonly #files: StateFiles<SessionFile>;
-  /** By token. */
-  readonly #sessions = new Map<string | undefined, IdentitySession>();
+  /** By `toSessionKey`. */
+  readonly #sessions = new Map<string, IdentitySession>();
   readonly #closing = new Set<Promise<void>>();
   #isStopped = false;
 
@@ -189,8 +210,11 @@ export class Sessions {
     this.#context = context;
     this.#files = files;
     for (const file of stored)
-      this.#sessions.set(file.token, new IdentitySession(context, files, file));
-    this.get(undefined).announceHost(agentId, this.report);
+      this.#sessions.set(
+        toSessionKey(file),
+        new IdentitySession(context, files, file, file.session),
+      );
+    this.get().announceHost(agentId, this.report);
   }
 
   get size(): number {
@@ -198,10 +222,11 @@ export class Sessions {
   }
 
   /** Throws if the token cannot be sent to the cluster. */
-  get(token: string | undefined): IdentitySession {
+  get(owner = AGENT): IdentitySession {
+    const key = toSessionKey(owner);
     const session =
-      this.#sessions.get(token) ?? new IdentitySession(this.#context, this.#files, { token });
-    this.#sessions.set(token, session);
+      this.#sessions.get(key) ?? new IdentitySession(this.#context, this.#files, owner);
+    this.#sessions.set(key, session);
     return session;
   }
 
@@ -212,17 +237,18 @@ export class Sessions {
   async prune(listRegistrations: () => (Registration | undefined)[]): Promise<void> {
     for (let waitedMs = 0; waitedMs < PRUNE_WAIT_MS && !this.#isStopped;) {
       if (listRegistrations().every((current) => current && !isPending(current))) break;
-      if (this.get(undefined).connectionFault !== 'unreachable') waitedMs += PRUNE_POLL_MS;
+      if (this.get().connectionFault !== 'unreachable') waitedMs += PRUNE_POLL_MS;
       await sleep(this.#context.time, PRUNE_POLL_MS);
     }
-    for (const [token, session] of this.#sessions)
-      void session.prune().then(() => this.closeIfUnused(token));
+    for (const session of this.#sessions.values())
+      void session.prune().then(() => this.closeIfUnused(session.owner));
   }
 
-  closeIfUnused(token: string | undefined): void {
-    const session = this.#sessions.get(token);
+  closeIfUnused(owner: SessionOwner): void {
+    const key = toSessionKey(owner);
+    const session = this.#sessions.get(key);
     if (this.#isStopped || session?.isUnused !== true) return;
-    this.#sessions.delete(token);
+    this.#sessions.delete(key);
     const closing = session.close().finally(() => this.#closing.delete(closing));
     this.#closing.add(closing);
   }

@@ -6,7 +6,7 @@ export const INITIAL_ENFORCEMENT_VERSION = 14;
 /** The cluster version from which a client without an identity cannot declare one as its name. */
 export const ANONYMOUS_ACTOR_VERSION = 14;
 
-/** The cluster version from which a managed instance stays when its owner's token expires. */
+/** The cluster version from which a Consul registration stays when its token expires. */
 export const OUTLASTS_EXPIRY_VERSION = 14;
 
 /** The cluster version from which the role bindings of an issuer are removed with it. */

@@ -45,16 +45,32 @@ export interface TtlSession extends Pick<SessionInfo, 'id' | 'timeoutMs' | 'last
   readonly identities: readonly string[];
 }
 
-const AGENT_LABEL_PREFIX = 'agent ';
+// The default label of a program named `agent` is "agent pid 1 on HOST".
+const AGENT_LABEL = /^agent (\S+)(?: for (token:\S+) as of (\d+))?$/;
+
+/**
+ * The expired token for which an agent keeps instances registered with its own credentials. The
+ * session's label declares it. It grants nothing, so members need not verify it: they only remove
+ * the instances when that token is revoked too.
+ */
+export interface Delegator {
+  readonly identity: string;
+  /** A revision at which the token's secret was valid. */
+  readonly revision: number;
+}
 
 /** Returns the label of the sessions of a host's agent. */
-export function formatAgentLabel(host: string): string {
-  return AGENT_LABEL_PREFIX + host;
+export function formatAgentLabel(host: string, delegator?: Delegator): string {
+  const suffix = delegator ? ` for ${delegator.identity} as of ${delegator.revision}` : '';
+  return `agent ${host}${suffix}`;
 }
 
 /** Returns the host of an agent's session, or undefined for any other label. */
 export function parseAgentLabel(label: string): string | undefined {
-  const host = label.slice(AGENT_LABEL_PREFIX.length);
-  // The default label of a program named `agent` is "agent pid 1 on HOST".
-  return label.startsWith(AGENT_LABEL_PREFIX) && /^\S+$/.test(host) ? host : undefined;
+  return AGENT_LABEL.exec(label)?.[1];
+}
+
+export function parseDelegator(label: string): Delegator | undefined {
+  const [, , identity, revision] = AGENT_LABEL.exec(label) ?? [];
+  return identity === undefined ? undefined : { identity, revision: Number(revision) };
 }

@@ -4,6 +4,7 @@
  * of one row share a member and a credential, which keeps the matrix cheap.
  */
 import { expect, onTestFinished } from 'vitest';
+import { parseToken } from '../../../src/common/codec/api-token.js';
 import { connect } from '../client/connect.js';
 import { poll } from '../regions/region.js';
 import { type RevocationCluster, startRevocationCluster, TIMEOUT_MS } from './cluster.js';
@@ -152,6 +153,9 @@ export async function checkEnding({ effect, grant }: Ending, hasRelays: boolean)
   const finalKinds = FINAL_KINDS[effect];
   if (finalKinds === undefined) return;
   await time.advance(TIMEOUT_MS);
-  expect(await listRegistrations(cluster)).toEqual(selectRegistrations(finalKinds));
+  // An agent keeps the instances of an API token that has expired, but not those of a JWT.
+  const isKeptByAgent = effect !== 'leaked' && parseToken(credential.token ?? '') !== undefined;
+  const kinds = isKeptByAgent ? [...finalKinds, 'agent' as const] : finalKinds;
+  await poll(() => listRegistrations(cluster)).toEqual(selectRegistrations(kinds));
   if (expectRenewed) await expectRenewed();
 }

@@ -29,7 +29,7 @@ import { diagnoseAgentLoss } from '../hosts/agent-loss.js';
 import { endLockSession } from '../key-locks/session-end.js';
 import type { NodeRecord } from '../node-table.js';
 import { checkStorage } from '../quota-checks.js';
-import { findRevokedResources } from '../rbac/revocation.js';
+import { findRevokedDelegator, findRevokedResources } from '../rbac/revocation.js';
 import { constantTimeEqual, SessionRecord } from '../sessions.js';
 import { isSentBy } from './managed-instances.js';
 import { timeOutSession } from './suspect-instances.js';
@@ -154,9 +154,10 @@ export function applyReview({ session: id }: ReviewSession, context: ApplyContex
   if (session === undefined) return DONE;
   const { rbac } = context.state;
   const { isSessionRevoked, nodes } = findRevokedResources(session, context.state, context.time);
+  const delegator = nodes[0] && findRevokedDelegator(session, nodes[0].path, context.state);
   const reason = rbac.hasExpiredToken(session.identities, context.time)
     ? TOKEN_EXPIRED
-    : `${session.identities.at(-1)} may no longer register it`;
+    : `${delegator ?? session.identities.at(-1)} may no longer register it`;
   context.author = { actor: '', reason };
   if (isSessionRevoked) endSession(session, 'denied', context);
   else for (const node of sortByPath(nodes)) context.delete(node, 'denied');

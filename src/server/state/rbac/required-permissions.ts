@@ -44,6 +44,7 @@ import {
 } from '../commands/managed-instances.js';
 import { findHostMaintenance } from '../hosts/agent-permissions.js';
 import { isOwnHostEntry } from './own-host.js';
+import { findRevokedDelegator } from './revocation.js';
 
 /** Creates an authorizer that requires a single grant, regardless of the state of the tree. */
 export function requireGrant<Body>(verb: Verb, getResource: (body: Body, root: string) => string) {
@@ -73,7 +74,7 @@ export function authorizeRegister(
     return checkGrant(context, 'operate', path) ?? checkVipAddresses(body, context);
   const denial = body.isStatic
     ? checkGrant(context, 'register', path)
-    : checkRegistrant(body, context);
+    : (checkRegistrant(body, context) ?? checkDelegator(body, context));
   if (denial !== undefined) return denial;
   const needsOperate = displacesStatic(body, context) || copiesProtocolData(body);
   return (
@@ -179,6 +180,16 @@ function checkRegistrant(
   const versions = [state.nodes.get(path), data && { path, data }].filter((it) => it !== undefined);
   const isOwn = versions.every((version) => isOwnHostEntry(state, envelope.identities, version));
   return isOwn && versions.length > 0 ? undefined : denial;
+}
+
+/** Keeps an agent from registering again what the revocation of an expired token has removed. */
+function checkDelegator(
+  { service, id }: InstanceRef,
+  { session, state }: ApplyContext,
+): RejectedOutcome | undefined {
+  const identity = session && findRevokedDelegator(session, instancePath(service, id), state);
+  if (identity === undefined) return undefined;
+  return rejected('DENIED', `${identity} may no longer register it: use another token`);
 }
 
 function authorizeOwner(body: InstanceRef, context: ApplyContext): RejectedOutcome | undefined {

@@ -13,7 +13,7 @@ import {
   toNamespaceRoot,
 } from '../../../common/model/namespace.js';
 import { lastPathSegment, ROOT } from '../../../common/model/path.js';
-import { isTtlSessionName } from '../../../common/model/session.js';
+import { isTtlSessionName, parseDelegator } from '../../../common/model/session.js';
 import { resolveRule, resolveRuleRemoval } from '../commands/rbac-rules.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
 import type { SessionRecord } from '../sessions.js';
@@ -38,7 +38,7 @@ const BEFORE_ANY_EXPIRY = 0;
  */
 export function findRevokedResources(
   session: SessionRecord,
-  state: Pick<TreeState, 'hosts' | 'rbac'>,
+  state: Pick<TreeState, 'hosts' | 'rbac' | 'version'>,
   time: number,
 ): RevokedResources {
   const policy = state.rbac;
@@ -56,14 +56,29 @@ export function findRevokedResources(
   if (isUnauthenticated || !policy.hasAnyRole(identities, toNamespaceRoot(namespace)))
     return { isSessionRevoked: true, nodes: [...ephemerals] };
   const nodes: NodeRecord[] = [];
-  for (const node of ephemerals)
-    if (
-      isInstance(node) &&
-      !canKeepInstance(node.path, identities, policy) &&
-      !isOwnHostEntry(state, identities, node)
-    )
+  for (const node of ephemerals) {
+    if (!isInstance(node)) continue;
+    const isAllowed =
+      canKeepInstance(node.path, identities, policy) || isOwnHostEntry(state, identities, node);
+    if (!isAllowed || findRevokedDelegator(session, node.path, state) !== undefined)
       nodes.push(node);
+  }
   return nodes.length === 0 ? NOTHING_REVOKED : { isSessionRevoked: false, nodes };
+}
+
+/** Returns the identity of a session's delegator, if that may no longer keep the instance. */
+export function findRevokedDelegator(
+  { label }: SessionRecord,
+  path: string,
+  { rbac, version }: Pick<TreeState, 'rbac' | 'version'>,
+): string | undefined {
+  if (rbac.mode !== 'enforce' || version.current < OUTLASTS_EXPIRY_VERSION) return undefined;
+  const delegator = parseDelegator(label);
+  if (delegator === undefined) return undefined;
+  const { identity, revision } = delegator;
+  const identities = [identity];
+  const isValid = !hasInvalidToken({ identities, revision }, rbac, BEFORE_ANY_EXPIRY);
+  return isValid && canKeepInstance(path, identities, rbac) ? undefined : identity;
 }
 
 /**
@@ -164,7 +179,7 @@ export interface ServiceImpact {
 /** Previews which instances a rule change would deregister, without applying it. */
 export function previewRule(state: TreeState, root: string, change: RuleChange): ServiceImpact[] {
   const newPolicy = simulateRuleChange(state, root, change);
-  const newState = { hosts: state.hosts, rbac: newPolicy };
+  const newState = { hosts: state.hosts, version: state.version, rbac: newPolicy };
   const revokedCounts = new Map<NodeRecord, number>();
   for (const session of state.sessions.values()) {
     // Skip the sessions of other namespaces. This namespace's rules cannot affect them, and
