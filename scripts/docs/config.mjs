@@ -4,7 +4,8 @@ import { toSitePath } from './pages.mjs';
 
 const API = { text: 'SDK API', link: '/api/' };
 /** Pages for contributors, which would crowd out the guides in the search results. */
-const UNSEARCHED = /^([A-Z]+\.md|files\/|api\/.*\/internal\/|docs\/internals\/(?!guarantees))/;
+const UNSEARCHED =
+  /^([A-Z]+\.md|files\/|api\/.*\/internal\/|docs\/design\/|docs\/internals\/(?!guarantees))/;
 
 function createSidebar() {
   return readIndex().map(({ heading, pages }, index) => ({

@@ -17,7 +17,7 @@ export type Index = Brand<number, 'Index'>;
 
 /**
  * The Raft index of the entry that made a change. Revisions give all changes a total order
- * (DECISIONS.md, "Revisions are Raft indexes").
+ * (docs/design/consensus.md, "Revisions are Raft indexes").
  */
 export type Revision = Index;
 

@@ -1,6 +1,6 @@
 /*
- * Spin model of early commit (DECISIONS.md) for three voters. It checks that no two entries are
- * committed at one index, and that a new leader has every committed entry.
+ * Spin model of early commit (docs/design/consensus.md) for three voters. It checks that no two
+ * entries are committed at one index, and that a new leader has every committed entry.
  *
  * An entry is represented by its term. Messages are never removed, which covers delay, loss,
  * duplication and reordering. An election is one step, after which its voters' logs are durable.

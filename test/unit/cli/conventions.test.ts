@@ -1,4 +1,4 @@
-/** Checks every command against "The CLI has one verb for each action" in DECISIONS.md. */
+/** Checks each command against "The CLI has one verb for each action" (docs/design/protocols.md). */
 import type { Command } from 'commander';
 import { expect, test } from 'vitest';
 import { getCommandPath } from '../../../src/cli/help.js';

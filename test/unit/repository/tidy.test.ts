@@ -54,7 +54,6 @@ const GROUP_DIRS = ['common', 'server', 'protocols'];
 const TOP_DOCUMENTS = [
   'README.md',
   'ARCHITECTURE.md',
-  'DECISIONS.md',
   'CONTRIBUTING.md',
   'CHANGELOG.md',
   'cluster/README.md',
