@@ -9,8 +9,7 @@ const WIDTH = 78;
 
 const isUpheld = ({ passed, failed }) => passed > 0 && failed === 0;
 
-function formatRow({ code, cells }, { passed, failed, skipped }) {
-  const [guarantee] = cells;
+function formatRow({ code, text: guarantee }, { passed, failed, skipped }) {
   const summary = guarantee.length > WIDTH ? `${guarantee.slice(0, WIDTH - 1)}…` : guarantee;
   const extra = skipped > 0 ? `, ${skipped} skipped` : '';
   const verdict = isUpheld({ passed, failed }) ? 'holds ' : 'BROKEN';

@@ -1,6 +1,6 @@
 /**
- * Helpers for documents whose tables link to tests: read the rows, run the linked tests and count
- * the results. A row begins with its code, and any cell may link to test files.
+ * Helpers for documents whose statements link to tests: read the rows, run the linked tests and
+ * count the results. A row is a list item with a bold code, a statement, and links in parentheses.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -8,24 +8,16 @@ import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { root } from '../../scripts/staleness.mjs';
 
-export const DOCS = join(root, 'docs', 'internals');
-const ROW = /^\| ([A-Z]\d+) \|/;
+const DOCS = join(root, 'docs', 'internals');
+const ROW = /^- \*\*([A-Z]+\d+)\*\* (.*) \((\[.*\))\)$/gm;
 const LINK = /\]\(([^)]+)\)/g;
 /** Matches the row codes at the start of a test title, as in "A8: …" or "E7, E8 …". */
 const CODES = /^[A-Z]\d+(?:, [A-Z]\d+)*(?=[: ])/;
 
-/**
- * Reads the table rows of a document. `cells` holds the cells after the code, and `line` is the
- * row's line index.
- */
+/** Reads the rows of a document, each with its code, its statement and its test files. */
 export function readRows(name) {
-  const lines = readFileSync(join(DOCS, name), 'utf8').split('\n');
-  return lines.flatMap((text, line) => {
-    if (!ROW.test(text)) return [];
-    const cells = text.split('|').slice(1, -1);
-    const [code, ...rest] = cells.map((cell) => cell.trim());
-    return [{ line, code, cells: rest, files: linkedTestFiles(text) }];
-  });
+  const rows = readFileSync(join(DOCS, name), 'utf8').matchAll(ROW);
+  return [...rows].map(([, code, text, links]) => ({ code, text, files: linkedTestFiles(links) }));
 }
 
 const linkedTestFiles = (text) =>

@@ -1,6 +1,6 @@
 /**
  * Triggers each rule by which a member stands down or refuses work on all members at once
- * (docs/internals/health-rules.md). The cluster must serve again when the cause is gone, also the
+ * (docs/internals/build-rules.md). The cluster must serve again when the cause is gone, also the
  * second time.
  */
 import { expect, test } from 'vitest';
