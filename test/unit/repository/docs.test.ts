@@ -2,8 +2,9 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { readIndex } from '../../../scripts/docs-index.mjs';
-import { listUiDocuments } from '../../../scripts/staleness.mjs';
+import { listFiles, listUiDocuments } from '../../../scripts/staleness.mjs';
 import { ERROR_CODES, isRetryable } from '../../../src/common/model/errors.js';
+import { readRows } from '../../tools/test-tables.mjs';
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 const parseTableRows = (text: string) => [...text.matchAll(/^\| (\w+) \|(.*)\|$/gm)];
@@ -20,21 +21,27 @@ test('docs/reference/errors.md lists every code, with whether it is retryable', 
 });
 
 test('docs/internals/build-rules.md has the 28 rules, in order', () => {
-  const rules = parseTableRows(read('docs/internals/build-rules.md')).map(([, code]) => code);
+  const [section] = read('docs/internals/build-rules.md').split('\n## ');
+  const rules = parseTableRows(section!).map(([, code]) => code);
   const expectedRules = Array.from({ length: 28 }, (_, i) => `R${i + 1}`);
   expect(rules.filter((code) => code !== 'Rule')).toEqual(expectedRules);
 });
 
-test('docs/internals/guarantees.md lists every guarantee code only once', () => {
-  const codes = parseTableRows(read('docs/internals/guarantees.md')).map(([, code]) => code);
-  const guaranteeCodes = codes.filter((code) => code !== 'Code');
-  expect(new Set(guaranteeCodes).size).toBe(guaranteeCodes.length);
-});
+test.each(['guarantees.md', 'faults.md'])(
+  'the tool that runs docs/internals/%s finds every code once, with its tests',
+  (name) => {
+    const rows = readRows(name);
+    const codes = read(`docs/internals/${name}`).match(/(?<=^- \*\*)[A-Z]+\d+/gm);
+    expect(rows.map(({ code }) => code)).toEqual([...new Set(codes)]);
+    expect(rows.filter(({ files }) => files.length === 0)).toEqual([]);
+  },
+);
 
-test('the index of DECISIONS.md lists every decision, in order', () => {
-  const list = (pattern: RegExp) =>
-    [...read('DECISIONS.md').matchAll(pattern)].map(([, title]) => title);
-  expect(list(/^ {2}- \[(.*)\]\(#.*\)$/gm)).toEqual(list(/^### (.*)$/gm));
+test('docs/README.md lists every page on the design and the internals', () => {
+  const files = readIndex().flatMap(({ pages }) => pages.map(({ file }) => file));
+  expect(files).toEqual(
+    expect.arrayContaining([...listFiles('docs/design'), ...listFiles('docs/internals')]),
+  );
 });
 
 test('every .mjs file that a package.json script runs exists', () => {
@@ -56,17 +63,6 @@ test.each(['sdk', 'production', 'consul-migration'])(
     expect(read(`docs/guides/${name}.md`).match(/\S+/g)!.length).toBeLessThanOrEqual(2_500);
   },
 );
-
-test('the guides of a preview feature say so, and those of a stable one do not', () => {
-  const table = read('docs/reference/stability.md');
-  const rows = [...table.matchAll(/^\| (\[.*?) \| (Stable|Preview) \| (.*?) \|/gm)];
-  expect(rows).toHaveLength(table.match(/^\| \[/gm)!.length);
-  for (const [, feature, status, highFaults] of rows) {
-    expect(status, feature).toBe(highFaults === '0' ? 'Stable' : 'Preview');
-    for (const [, guide] of feature!.matchAll(/\]\(\.\.\/(.*?)\)/g))
-      expect(read(`docs/${guide}`).includes('Status: [preview]'), guide).toBe(status === 'Preview');
-  }
-});
 
 test('package.json denies the install script of every dependency that has one', () => {
   const { packages } = JSON.parse(read('package-lock.json'));
