@@ -20,6 +20,7 @@ const JAVA_GRPC = [
   'libgrpc-java',
   'libprotobuf-java',
   'libnetty-java',
+  'libnetty-tcnative-java',
   'libnetty-tcnative-jni',
   'libperfmark-java',
   'libgeronimo-annotation-1.3-spec-java',

@@ -25,12 +25,10 @@ import {
   describeMissingJavaTlsTools,
   describeMissingPythonTools,
   Program,
-  readCodeBlocks,
   removeDir,
 } from '../../support/system/languages.js';
 import { Processes } from '../../support/system/processes.js';
 
-const BLOCKS = readCodeBlocks('docs/guides/without-sdk.md');
 const processes = new Processes();
 let certs: string;
 let cluster: ProcessCluster;
@@ -83,7 +81,7 @@ const LANGUAGES = [
 function buildServer(build: (typeof LANGUAGES)[number][2]) {
   const dir = createWorkDir();
   onTestFinished(() => removeDir(dir));
-  const { command, cwd } = build(BLOCKS, dir);
+  const { command, cwd } = build(dir);
   return (service: string, port: number): Program => {
     const program = new Program([...command, service, `${port}`, ...cluster.endpoints], cwd, env);
     onTestFinished(() => program.kill());

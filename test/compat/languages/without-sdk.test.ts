@@ -1,7 +1,7 @@
 /**
- * Tests the examples in docs/guides/without-sdk.md. Its programs are generated, built and run from
- * the document. They keep their registration and instance list when the leader is killed, and are
- * deregistered when they are killed themselves.
+ * Tests the programs of docs/examples/without-sdk, built as docs/guides/without-sdk.md describes.
+ * They keep their registration and instance list when the leader is killed, and are deregistered
+ * when they are killed themselves.
  */
 import { beforeAll, expect, onTestFinished, type TestContext, test } from 'vitest';
 import { type DocsMembers, startDocsMembers } from '../../support/docs/cluster.js';
@@ -17,11 +17,9 @@ import {
   describeMissingJavaTlsTools,
   describeMissingPythonTools,
   Program,
-  readCodeBlocks,
   removeDir,
 } from '../../support/system/languages.js';
 
-const BLOCKS = readCodeBlocks('docs/guides/without-sdk.md');
 const localUrl = (port: number) => `http://127.0.0.1:${port}`;
 
 beforeAll(compileGoLibraries, COMPILE_TIMEOUT_MS);
@@ -70,7 +68,7 @@ test(
   async (context) => {
     const missingTools = describeMissingPythonTools();
     if (missingTools !== undefined) return skipMissing(context, missingTools);
-    const { command, cwd } = buildPython(BLOCKS, createTestDir());
+    const { command, cwd } = buildPython(createTestDir());
     const python = command[0]!;
     const { cluster, env } = await startCluster();
     const [first, second, third] = cluster.endpoints as [string, string, string];
@@ -110,7 +108,7 @@ test(
   async (context) => {
     const missingTools = describeMissingGoTools();
     if (missingTools !== undefined) return skipMissing(context, `Go with gRPC: ${missingTools}`);
-    const { command, cwd } = buildGo(BLOCKS, createTestDir());
+    const { command, cwd } = buildGo(createTestDir());
 
     // Start the cluster only after the build, so that the members do not compete with the compiler
     // for CPU.
@@ -129,7 +127,7 @@ test(
   async (context) => {
     const missingTools = describeMissingJavaTlsTools();
     if (missingTools !== undefined) return skipMissing(context, `Java with gRPC: ${missingTools}`);
-    const { command, cwd } = buildJava(BLOCKS, createTestDir());
+    const { command, cwd } = buildJava(createTestDir());
     const { cluster, env } = await startCluster();
     const registrant = run([...command, 'web', '8803', ...cluster.endpoints], cwd, env);
     await registrant.until(/^registered INSTANCE_STATE_UP http:\/\/127\.0\.0\.1:8803$/);

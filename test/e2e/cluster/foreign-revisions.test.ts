@@ -32,15 +32,12 @@ import { connectRaw } from '../../support/protocols/grpc/raw-stream.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import {
+  buildPython,
   createWorkDir,
-  findCommands,
-  findProgram,
   hasCommand,
   Program,
-  readCodeBlocks,
   removeDir,
   runOrThrow,
-  writeFileIn,
 } from '../../support/system/languages.js';
 import { findPython } from '../../support/system/python.js';
 import {
@@ -251,16 +248,13 @@ async function runAcrossReplacements({
 }
 
 test(
-  'the Python example in docs/guides/without-sdk.md tracks the instances across cluster replacements',
+  'the Python example in docs/examples/without-sdk tracks the instances across cluster replacements',
   async (context) => {
     const python = findPython();
     skipIfMissing(context, python === undefined ? 'not installed: python3-grpc-tools' : undefined);
     const cwd = createWorkDir();
     onTestFinished(() => removeDir(cwd));
-    const blocks = readCodeBlocks('docs/guides/without-sdk.md');
-    runOrThrow(findCommands(blocks, 'grpc_tools').replace('python3', python!), { cwd });
-    for (const file of ['connection.py', 'subscribe.py'])
-      writeFileIn(cwd, file, findProgram(blocks, file));
+    buildPython(cwd);
     const command = ({ endpoints }: ProcessCluster) => [
       python!,
       '-u',

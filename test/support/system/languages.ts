@@ -1,24 +1,18 @@
 /**
- * Generates, builds and runs the programs in docs/guides/without-sdk.md as a reader would, for each
- * language installed on this machine.
+ * Generates, builds and runs the programs of docs/examples/without-sdk with the commands of their
+ * guide, for each language installed on this machine.
  */
 import { type ChildProcess, type SpawnSyncOptions, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { copyFileSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { findPython } from './python.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const GUIDE = 'docs/guides/without-sdk.md';
+const EXAMPLES_DIR = join(ROOT, 'docs/examples/without-sdk');
 const OUTPUT_TIMEOUT_MS = 30_000;
 /**
  * Timeout for compiling Go code. On first use, Go compiles its standard library and gRPC, which
@@ -102,10 +96,12 @@ export function removeDir(dir: string): void {
   rmSync(dir, { recursive: true, force: true });
 }
 
-export function writeFileIn(dir: string, file: string, text: string): void {
-  mkdirSync(dir, { recursive: true });
-  writeFileSync(join(dir, file), text);
+function copyExample(file: string, dir: string): void {
+  cpSync(join(EXAMPLES_DIR, file), join(dir, file));
 }
+
+const findGuideCommands = (substring: string): string =>
+  findCommands(readCodeBlocks(GUIDE), substring);
 
 /** Runs a shell command, and throws with its stderr if it fails. */
 export function runOrThrow(command: string, options: SpawnSyncOptions): void {
@@ -171,18 +167,18 @@ export interface BuiltProgram {
   readonly cwd: string;
 }
 
-export function buildPython(blocks: readonly CodeBlock[], dir: string): BuiltProgram {
+export function buildPython(dir: string): BuiltProgram {
   const python = findPython()!;
-  runOrThrow(findCommands(blocks, 'grpc_tools').replace('python3', python), { cwd: dir });
+  runOrThrow(findGuideCommands('grpc_tools').replace('python3', python), { cwd: dir });
   for (const file of ['connection.py', 'server.py', 'subscribe.py', 'tree.py'])
-    writeFileIn(dir, file, findProgram(blocks, file));
+    copyExample(file, dir);
   return { command: [python, '-u', 'server.py'], cwd: dir };
 }
 
-export function buildGo(blocks: readonly CodeBlock[], dir: string): BuiltProgram {
+export function buildGo(dir: string): BuiltProgram {
   const cwd = join(dir, 'src/example.org/app');
-  writeFileIn(cwd, 'main.go', findProgram(blocks, 'main.go'));
-  const generate = findCommands(blocks, '--go_out').replaceAll(' proto', ` ${join(dir, 'proto')}`);
+  copyExample('main.go', cwd);
+  const generate = findGuideCommands('--go_out').replaceAll(' proto', ` ${join(dir, 'proto')}`);
   runOrThrow(generate, { cwd });
   runOrThrow('go build -o app .', { cwd, env: goEnvironment(dir) });
   return { command: [join(cwd, 'app')], cwd };
@@ -195,11 +191,11 @@ export function describeMissingJavaTlsTools(): string | undefined {
   );
 }
 
-export function buildJava(blocks: readonly CodeBlock[], dir: string): BuiltProgram {
+export function buildJava(dir: string): BuiltProgram {
   const tls = TCNATIVE_PATHS.find(existsSync);
   if (tls !== undefined) copyFileSync(tls, join(dir, 'libnetty_tcnative.so'));
-  writeFileIn(dir, 'Register.java', findProgram(blocks, 'Register.java'));
-  runOrThrow(findCommands(blocks, '--java_out'), { cwd: dir });
+  copyExample('Register.java', dir);
+  runOrThrow(findGuideCommands('--java_out'), { cwd: dir });
   runOrThrow(`javac -nowarn -cp ${JAVA_CLASS_PATH} Register.java`, { cwd: dir });
   const command = ['java', `-Djava.library.path=${dir}`, '-cp', JAVA_CLASS_PATH, 'Register'];
   return { command, cwd: dir };
