@@ -1,7 +1,7 @@
 /**
  * The cases in which the ZooKeeper adapter deliberately responds differently from ZooKeeper, each
- * defined as narrowly as possible. docs/compatibility/zookeeper.md has a row with the reason for
- * each, under the same name.
+ * defined as narrowly as possible. docs/compatibility/zookeeper.md has a row for each, under the
+ * same name.
  */
 
 import { getOpcode, OPCODES, type ZkRequest } from '../../../support/zookeeper/requests.js';

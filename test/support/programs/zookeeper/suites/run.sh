@@ -1,6 +1,18 @@
 #!/usr/bin/env bash
 # Usage: run.sh kazoo | java. Runs the test suite of kazoo 2.8.0 or of ZooKeeper 3.9.6's Java client against three members of this
 # build. Dependencies are downloaded from PyPI or Maven Central into a temporary directory that is deleted on exit.
+#
+# Run it on an idle machine, because many tests fail if a connection drops or a response takes more than 200 ms.
+# These tests are expected to fail:
+# - kazoo, TestReconfig (3): Rollcall responds like a ZooKeeper with `reconfig` disabled, which kazoo 2.8.0 does not recognize.
+# - Java, AuthTest (testSuper, testSuperACL, testOrdinaryACL) and ChrootTest.testChrootWithZooKeeperPathWatcher: they need the superuser.
+# - Java, testPathValidation of ClientTest and ChrootClientTest: they inject a failure through a switch in ZooKeeper's server.
+# - Java, AsyncOpsTest.testAsyncMultiSequential_NoSideEffect: it expects the sequence numbers that children of `/` get on a new server.
+# - Java, 66 tests, mostly of ZooKeeperTest, ZooKeeperQuotaTest and RemoveWatchesTest: they need libraries that this runner omits.
+#   With those, a test leaves a node that only a superuser can delete, and all later ones fail.
+# - Java, MultiOperationTest.testCreate2 (2), PersistentWatcherACLTest (7), SessionTest (3), FourLetterWordsTest (2), CheckTest.testCluster,
+#   UnsupportedAddWatcherTest and WatcherTest.testWatcherCount: they seem to depend on the server's settings and internals, or on the
+#   differences in docs/compatibility/zookeeper.md. Their causes are not confirmed.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export ROLLCALL=${ROLLCALL:-$here/../../../../../dist/command/main.js}
