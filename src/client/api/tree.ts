@@ -263,7 +263,7 @@ export interface Tree {
   watch(path: string, options?: WatchOptions): Watch;
 }
 
-/** Scope of a watch: the node only, the node and its children, or the whole subtree. */
+/** Scope of a watch: the node only, its direct children only, or the node and all its descendants. */
 export type WatchScopeName = 'node' | 'children' | 'subtree';
 
 /** Options for `Tree.watch`. */

@@ -52,7 +52,7 @@ export function createRouter<Deps extends DiscoveryDeps>(
 }
 
 /** Returns a plain-text listing of the routes, one per line. */
-export function formatRoutes(routes: readonly Route<never>[]): string {
+function formatRoutes(routes: readonly Route<never>[]): string {
   return routes
     .map(({ verb, path, summary }) => `${verb.padEnd(6)} /api/v1${path.padEnd(42)} ${summary}\n`)
     .join('');

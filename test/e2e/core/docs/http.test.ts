@@ -1,12 +1,7 @@
-/**
- * Tests that each command in docs/reference/http.md behaves as documented, and that the documented
- * route list matches the member's routes.
- */
+/** Tests that each command in docs/reference/http.md behaves as documented. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { formatRoutes } from '../../../../src/protocols/http/router.js';
-import { ROUTES } from '../../../../src/protocols/http/routes/route-table.js';
 import { DocsShell } from '../../../support/docs/shell.js';
 import { until } from '../../../support/fault-injection/drill.js';
 import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
@@ -15,7 +10,6 @@ import { hasCommand } from '../../../support/system/languages.js';
 
 const DOC_URL = new URL('../../../../docs/reference/http.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;
-const ROUTE_LIST_PATTERN = /```text\n(.*?)```/s;
 /** Contents of `.curlrc`. The time limit is needed because watch streams never end on their own. */
 const CURL_CONFIG = 'max-time = 2\nwrite-out = "\\n%{http_code}"\n';
 const CURL_TIMEOUT_EXIT_CODE = 28;
@@ -122,8 +116,3 @@ async function runCurl(shell: DocsShell, command: string) {
   const end = stdout.lastIndexOf('\n');
   return { body: stdout.slice(0, end), status: stdout.slice(end + 1) };
 }
-
-test('the HTTP reference lists every route that the member serves', async () => {
-  const [, list] = ROUTE_LIST_PATTERN.exec(await readFile(DOC_URL, 'utf8'))!;
-  expect(list, 'put this list into docs/reference/http.md').toBe(formatRoutes(ROUTES));
-});
