@@ -12,7 +12,7 @@ export const CLI_DOCS = join('docs', 'reference', 'cli.md');
 
 const INTRODUCTION = `# The command line
 
-Every command has \`--help\` with examples. \`node scripts/cli-docs.mjs --write\` generates this page from the help texts.
+Every command has \`--help\` with more examples. \`node scripts/cli-docs.mjs --write\` generates this page from the help texts.
 
 **Which cluster.** A command connects to the members in \`--endpoints\` or \`ROLLCALL_ENDPOINTS\`. Without either, it uses a local cluster that was started in this
 directory or a parent directory, and otherwise 127.0.0.1:8655.
@@ -43,6 +43,12 @@ delete it at any time. The CLI runs without it on Windows, if \`NODE_DISABLE_COM
 \`register\` and \`lock\` exit with the exit code of the command that they run.
 `;
 
+/** An option that this many commands describe in the same words is described only once. */
+const SHARING_COMMANDS_MIN = 5;
+/** A command refers to an earlier one that has this many of its other options. */
+const REPEATED_OPTIONS_MIN = 5;
+const EXAMPLES_MAX = 2;
+
 /** Renders the complete CLI reference as Markdown. */
 export function renderCliDocs(program) {
   const commands = listVisibleCommands(program);
@@ -50,15 +56,24 @@ export function renderCliDocs(program) {
     ([title, groupCommands]) =>
       `- ${title} ${groupCommands.map((subcommand) => formatLink(subcommand)).join(', ')}`,
   );
-  const sections = commands.flatMap((command) => renderSections(command));
-  const globals = renderOptionTable(program, program.options);
+  const allCommands = commands.flatMap(listWithDescendants);
+  const sharedOptions = findSharedOptions(allCommands);
+  const sections = allCommands.flatMap((command, index) =>
+    renderSection(command, sharedOptions, allCommands.slice(0, index)),
+  );
   return [
     INTRODUCTION,
     ...contents,
     '',
     '## Options of every command',
     '',
-    globals,
+    renderOptionTable(listOptions(program)),
+    '',
+    '## Shared options',
+    '',
+    'A command has those that its section names.',
+    '',
+    renderOptionTable(sharedOptions),
     ...sections,
     '',
   ].join('\n');
@@ -85,29 +100,52 @@ function getFullName(command) {
     : `${getFullName(command.parent)} ${command.name()}`;
 }
 
-function formatLink(command) {
-  const anchor = getFullName(command).replaceAll(' ', '-');
-  return `[${command.name()}](#${anchor})`;
+function getAnchor(command) {
+  return getFullName(command).replaceAll(' ', '-');
 }
 
-/** Renders the Markdown sections for a command and, recursively, its subcommands. */
-function renderSections(command) {
+function formatLink(command) {
+  return `[${command.name()}](#${getAnchor(command)})`;
+}
+
+function listWithDescendants(command) {
+  return [command, ...listVisibleCommands(command).flatMap(listWithDescendants)];
+}
+
+/** Returns the command's own visible options, each with its long flag and its table row. */
+function listOptions(command) {
   const help = command.createHelp();
-  const subcommands = listVisibleCommands(command);
-  // A command that only groups its subcommands has no usage of its own. Its help may show the
-  // options of its `list` subcommand, but that subcommand's section already lists them.
-  const isGroup =
-    subcommands.length > 0 &&
-    command.options.every(({ hidden }) => hidden) &&
-    help.visibleArguments(command).length === 0;
-  const usageLines = isGroup ? [] : renderUsage(command, help);
-  const head = ['', `${'#'.repeat(getDepth(command) + 1)} ${getFullName(command)}`, ''];
+  return command.options
+    .filter(({ hidden }) => !hidden)
+    .map((option) => ({
+      flag: option.long,
+      row: `| ${formatCode(option.flags)} | ${escapeCell(help.optionDescription(option))} |`,
+    }));
+}
+
+/** Returns the most common description of each flag, if enough commands share it. */
+function findSharedOptions(commands) {
+  const byFlag = Map.groupBy(commands.flatMap(listOptions), ({ flag }) => flag);
+  return [...byFlag.values()]
+    .map((options) => findLongest([...Map.groupBy(options, ({ row }) => row).values()]))
+    .filter((uses) => uses.length >= SHARING_COMMANDS_MIN)
+    .map(([option]) => option);
+}
+
+function findLongest(lists) {
+  return lists.reduce((longest, list) => (list.length > longest.length ? list : longest));
+}
+
+/** Renders the Markdown section of one command, without its subcommands. */
+function renderSection(command, sharedOptions, earlierCommands) {
   return [
-    ...head,
+    '',
+    `${'#'.repeat(getDepth(command) + 1)} ${getFullName(command)}`,
+    '',
     toSentence(command.description()),
-    ...usageLines,
+    ...renderUsage(command),
+    ...renderOptions(command, sharedOptions, earlierCommands),
     ...renderExtraHelp(command),
-    ...subcommands.flatMap(renderSections),
   ];
 }
 
@@ -119,30 +157,43 @@ function getDepth(command) {
   return command.parent === null ? 0 : getDepth(command.parent) + 1;
 }
 
-function renderUsage(command, help) {
+/** Renders the usage line and the arguments. Without arguments, the heading says it all. */
+function renderUsage(command) {
+  const help = command.createHelp();
   const usage = help.commandUsage(command);
+  if (/^( \[options\])?( \[command\])?$/.test(usage.slice(getFullName(command).length))) return [];
   const operands = help.visibleArguments(command).map((argument) => {
     return `- \`${help.argumentTerm(argument)}\`: ${help.argumentDescription(argument)}`;
   });
-  const options = help.visibleOptions(command).filter(({ long }) => long !== '--help');
-  return [
-    '',
-    '```',
-    usage,
-    '```',
-    ...(operands.length > 0 ? ['', ...operands] : []),
-    ...(options.length > 0 ? ['', renderOptionTable(command, options)] : []),
-  ];
+  return ['', `\`${usage}\``, ...(operands.length > 0 ? ['', ...operands] : [])];
 }
 
-function renderOptionTable(command, options) {
-  const help = command.createHelp();
-  const rows = options
-    .filter(({ hidden }) => !hidden)
-    .map(
-      (option) => `| ${formatCode(option.flags)} | ${escapeCell(help.optionDescription(option))} |`,
-    );
-  return ['| Option | |', '|---|---|', ...rows].join('\n');
+/**
+ * Renders a table of the command's options. Those that are described elsewhere are only named, on
+ * a line that begins with a link to that place. `.ci/api/release.mjs` reads both forms.
+ */
+function renderOptions(command, sharedOptions, earlierCommands) {
+  let options = listOptions(command);
+  const references = [];
+  const select = (others) => options.filter(({ row }) => others.some((it) => it.row === row));
+  const referTo = (link, named) => {
+    if (named.length === 0) return;
+    references.push('', `${link}: ${named.map(({ flag }) => formatCode(flag)).join(', ')}`);
+    options = options.filter((option) => !named.includes(option));
+  };
+  referTo('[Shared options](#shared-options)', select(sharedOptions));
+  const source = earlierCommands.find(
+    (other) => select(listOptions(other)).length >= REPEATED_OPTIONS_MIN,
+  );
+  if (source !== undefined) {
+    const link = `[As in ${getFullName(source)}](#${getAnchor(source)})`;
+    referTo(link, select(listOptions(source)));
+  }
+  return [...(options.length > 0 ? ['', renderOptionTable(options)] : []), ...references];
+}
+
+function renderOptionTable(options) {
+  return ['| Option | |', '|---|---|', ...options.map(({ row }) => row)].join('\n');
 }
 
 function escapeCell(text) {
@@ -153,14 +204,27 @@ function formatCode(text) {
   return `\`${text.replaceAll('|', '\\|')}\``;
 }
 
-/** Renders the text that a command's help prints after the options, such as examples. */
+/**
+ * Renders the text that a command's help prints after the options, with its first examples. A
+ * command with subcommands gets no examples, because their sections have them.
+ */
 function renderExtraHelp(command) {
   let text = '';
   const write = (chunk) => {
     text += chunk;
   };
   command.emit('afterHelp', { error: false, command, write });
-  return text.trim() === '' ? [] : ['', '```text', text.trim(), '```'];
+  const count = listVisibleCommands(command).length > 0 ? 0 : EXAMPLES_MAX;
+  const shortened = text
+    .replace(/^Examples:\n((?: {2}\$ .*\n?)+)/m, (_, examples) =>
+      examples
+        .split(/^ {2}(?=\$ )/m)
+        .slice(1, count + 1)
+        .join('')
+        .replace(/ {3,}# /g, '  # '),
+    )
+    .trim();
+  return shortened === '' ? [] : ['', '```text', shortened, '```'];
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

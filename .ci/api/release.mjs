@@ -79,7 +79,8 @@ function listCommands(root) {
     .filter((section) => /^(rollcall |Options of every command)/.test(section))
     .flatMap((section) => {
       const command = /^rollcall .*/.exec(section)?.[0] ?? 'rollcall';
-      const flags = section.match(/(?<=^\| `(-\w, )?)--[\w-]+/gm) ?? [];
+      // An option has a row, or is named after a link to the section that describes it.
+      const flags = section.match(/(?<=^\| `(-\w, )?|^\[.*\]\(#.*\): .*`)--[\w-]+/gm) ?? [];
       return [[command, 'a command'], ...flags.map((flag) => [`${command} ${flag}`, 'an option'])];
     });
 }
