@@ -27,15 +27,31 @@ it('the CLI reference includes every visible command and no hidden one', () => {
   expect(renderedDocs).not.toContain('--exit-with-parent');
 });
 
+function findSection(anchor: string): string {
+  const sections = renderedDocs.split(/^#+ /m);
+  return sections.find((text) => toAnchor(text.split('\n')[0]!) === anchor) ?? '';
+}
+
+const toAnchor = (title: string) => title.toLowerCase().replaceAll(' ', '-');
+
+/** Returns the section that describes the flag: the command's own, or the one that it refers to. */
+function findDescribingSection(title: string, flag: string): string {
+  const section = findSection(toAnchor(title));
+  const references = [...section.matchAll(/^\[.+\]\(#(.+)\): (.+)$/gm)];
+  const reference = references.find(([, , flags]) => flags!.includes(`\`${flag}\``));
+  return reference === undefined ? section : findSection(reference[1]!);
+}
+
 /** Returns the options of a command and its visible subcommands that their sections do not list. */
 function findMissingOptions(command: Command, title: string, name: string): string[] {
   const help = command.createHelp();
-  const section = renderedDocs.split(/^#+ /m).find((text) => text.startsWith(`${title}\n`)) ?? '';
   const missing = command.options
-    .filter(
-      ({ hidden, flags }) =>
-        !hidden && !section.includes(`| \`${flags.replaceAll('|', '\\|')}\` |`),
-    )
+    .filter((option) => {
+      const description = help.optionDescription(option).replaceAll('<', '&lt;');
+      const row = `| \`${option.flags}\` | ${description} |`;
+      const section = findDescribingSection(title, option.long!).replaceAll('\\|', '|');
+      return !option.hidden && !section.includes(row);
+    })
     .map(({ flags }) => `${name} ${flags}`);
   const missingInSubcommands = help.visibleCommands(command).flatMap((subcommand) => {
     const fullName = `${name} ${subcommand.name()}`;
