@@ -25,13 +25,6 @@ groups:
           max by (cluster, service, status, reason) (
             rollcall_service_health{job="rollcall"} unless ignoring (service, status, reason) rollcall:partitioned
           )
-      # 1 while a service is down, and 0 for a minute afterwards. A healthy service may have no series.
-      - record: rollcall:service_down
-        expr: |
-          max by (cluster, service) (
-            rollcall:service_health{reason=~"none_up|only_suspects|most_missing"}
-            or 0 * max_over_time(rollcall:service_health{reason=~"none_up|only_suspects|most_missing"}[1m])
-          )
       # The number of hosts by the problem of their agent. An agent that the cluster has never
       # accepted is counted only if Prometheus scrapes it, with the same `cluster` label.
       - record: rollcall:agent_problems
@@ -68,17 +61,6 @@ groups:
         expr: |
           max by (cluster, service) (
             rollcall_instances{job="rollcall", state="SUSPECT"} unless ignoring (service, state) rollcall:partitioned
-          )
-      # Instances that disconnected or expired in the last 15 minutes. Counters begin at zero when a
-      # member starts, so the full value of a series that did not exist 15 minutes ago is recent.
-      - record: rollcall:service_lost
-        expr: |
-          sum by (cluster, service) (
-            max by (cluster, service, reason) (
-              rollcall_departures_total{job="rollcall", reason=~"disconnected|expired"}
-                unless rollcall_departures_total offset 15m
-              or increase(rollcall_departures_total{job="rollcall", reason=~"disconnected|expired"}[15m])
-            )
           )
       # Each election starts a new term. A member restart can also cause one, if it was the leader.
       - record: rollcall:elections
@@ -155,22 +137,11 @@ groups:
           runbook: docs/operations/runbook.md#rollcallnoquorum
 
       - alert: RollcallServiceDown
-        # After a restore, all instances are suspects for a minute, so that reason must last for
-        # two. Members retain 50 departures per service, so they cannot determine whether a larger
-        # loss is more than half of the service. The last term detects a crash loop, which is never
-        # down for a whole minute: it has recovered three times in five minutes. A mirror cannot tell
-        # a pod that crashes from one that starts, so ten minutes of starting count as down.
+        # After a restore, all instances are suspects for up to a minute, so that reason must last for two.
         expr: |
           max by (cluster, service) (
-            rollcall:service_health{reason=~"none_up|most_missing"}
+            rollcall:service_health{reason=~"none_up|start_stuck|most_missing|crash_loop"}
             or rollcall:service_health{reason="only_suspects"} and rollcall:service_health offset 1m
-            or rollcall:service_health{reason=~"instances_lost|calls_failing"} and on (cluster, service) (
-              rollcall:service_lost > 50 and rollcall:service_up < 0.5 * rollcall:service_up_recent
-            )
-            or (rollcall:service_health{reason="not_ready"} and rollcall:service_health offset 10m)
-              and on (cluster, service) rollcall_instances{job="rollcall", state="STARTING"} > 0
-              unless on (cluster, service) max_over_time(rollcall:service_listed[10m]) > 0
-            or resets(rollcall:service_down[5m]) >= 3
           )
         for: 1m
         labels: { severity: page }
@@ -178,7 +149,7 @@ groups:
           summary: "More than half of {{ $labels.service }} is down"
           description: >-
             For one minute, none or fewer than half of the instances of {{ $labels.service }} have
-            been UP, or that has happened three times in five minutes. Starting instances get ten minutes.
+            been UP, or they are in a crash loop. Starting instances get ten minutes.
           hurts_users: "Yes: the remaining instances, if any, carry the whole load."
           act_now: "Yes: find the common cause of the failures and fix it."
           first_step: "Run `rollcall events --since 15m` to see the common attributes of the lost instances."
@@ -320,7 +291,7 @@ groups:
           summary: "{{ $labels.service }} has fewer instances UP than expected"
           description: >-
             For ten minutes, {{ $labels.service }} has had fewer instances UP than expected, or only
-            starting and draining ones.
+            ones that are starting, draining or in maintenance mode.
           hurts_users: "Soon: the remaining instances carry more load."
           act_now: "No: at least half are UP, or the instances were drained or are still starting."
           first_step: "Run `rollcall why {{ $labels.service }}` to see which instances departed, when and why."

@@ -84,34 +84,30 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceDown fires for a crash loop whose callers do not report, but not for two restarts
+  - name: RollcallServiceDown fires for a crash loop without flapping, but not for two restarts
     interval: 15s
     input_series:
-      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="none_up"}', values: '1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale 1 1 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="none_up"}', values: '1 1 stale 1 1 stale 1 1 stale 1 1 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="crash_loop"}', values: '_x8 1 stale _ 1x20 stale' }
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="db", status="down", reason="none_up"}', values: '_x11 1 1 stale _x9 1 1 stale' }
     promql_expr_test:
-      - eval_time: 7m45s
+      - { eval_time: 2m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - eval_time: 3m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
-        exp_samples:
+        exp_samples: &down
           - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
-      - { eval_time: 14m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
+      - { eval_time: 7m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}', exp_samples: *down }
+      - { eval_time: 9m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceDown fires for instances that never finish starting, but not for a drain or for two restarts
+  - name: RollcallServiceDown fires for instances that never finish starting, but not for a drain
     interval: 1m
     input_series:
-      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="not_ready"}', values: '1x30' }
-      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="STARTING"}', values: '2x30' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="not_ready"}', values: '1x9 stale' }
+      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="down", reason="start_stuck"}', values: '_x10 1x20' }
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="drained", status="down", reason="not_ready"}', values: '1x30' }
-      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="drained", state="DRAINING"}', values: '2x30' }
-      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="db", status="down", reason="not_ready"}', values: '1x3 stale _x5 1x3 stale' }
-      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="db", state="STARTING"}', values: '1x3 stale _x5 1x3 stale' }
-      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="db", state="UP"}', values: '_x4 1x5 stale _x3 1x10' }
     promql_expr_test:
       - { eval_time: 9m, expr: 'ALERTS{severity="page"}' }
-      - eval_time: 12m
-        expr: ALERTS{severity="page"}
-        exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
+      - { eval_time: 12m, expr: 'ALERTS{severity="page"}', exp_samples: *down }
 
   - name: RollcallServiceDown fires when a service without an expected size loses all instances
     interval: 15s
@@ -154,21 +150,6 @@ tests:
       - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="SUSPECT"}', values: '9x5 stale' }
     promql_expr_test:
       - { eval_time: 2m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
-
-  - name: RollcallServiceDown fires when losses exceed the departure records, right after a rolling restart has reset the counters
-    interval: 15s
-    input_series:
-      - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="instances_lost"}', values: '_x85 1x40' }
-      - { series: 'rollcall_instances{job="rollcall", instance="r1", service="web", state="UP"}', values: '200x84 60x40' }
-      - { series: 'rollcall_instances{job="rollcall", instance="r2", service="web", state="UP"}', values: '200x84 60x40' }
-      - { series: 'rollcall_departures_total{job="rollcall", instance="r1", service="web", reason="expired"}', values: '500x80 0x4 140x40' }
-      - { series: 'rollcall_departures_total{job="rollcall", instance="r2", service="web", reason="expired"}', values: '500x81 0x3 140x40' }
-    promql_expr_test:
-      - { eval_time: 21m, expr: 'ALERTS{severity!="watchdog"}' }
-      - eval_time: 23m
-        expr: ALERTS{alertstate="firing", severity!="watchdog"}
-        exp_samples: &gone
-          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
 
   - name: RollcallServiceNoPrimary and RollcallServicePrimaryConflict fire, but not during a failover
     interval: 15s
@@ -266,7 +247,7 @@ tests:
     promql_expr_test:
       - eval_time: 8m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
-        exp_samples: *gone
+        exp_samples: *down
 
   - name: RollcallServiceDown does not fire on outdated service data while the cluster has no quorum
     interval: 15s
@@ -318,7 +299,7 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallServiceHighErrorRate", alertstate="firing", service="web", severity="page"}', value: 1 }
       - { eval_time: 20m, expr: 'ALERTS{alertstate="firing", severity!="watchdog"}' }
 
-  - name: RollcallServiceHighErrorRate fires for a crash loop, in which the reason alternates
+  - name: RollcallServiceHighErrorRate fires although brief outages interrupt its reason
     interval: 15s
     input_series:
       - { series: 'rollcall_service_health{job="rollcall", instance="r1", service="web", status="degraded", reason="calls_failing"}', values: '1 1 stale _ 1 1 stale _ 1 1 stale _ 1 1 stale _ 1 1 stale _ 1 1 stale _ 1 1 stale _ 1 1 stale _ 1 1 stale _ 1 1 stale _' }
@@ -327,7 +308,6 @@ tests:
       - eval_time: 8m
         expr: ALERTS{alertstate="firing", severity!="watchdog"}
         exp_samples:
-          - { labels: 'ALERTS{alertname="RollcallServiceDown", alertstate="firing", service="web", severity="page"}', value: 1 }
           - { labels: 'ALERTS{alertname="RollcallServiceHighErrorRate", alertstate="firing", service="web", severity="page"}', value: 1 }
 
   - name: no alert fires for calls that fail for three minutes, or for instances that start or drain during a deploy

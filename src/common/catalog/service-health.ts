@@ -3,12 +3,15 @@
  * metrics only display the result. It describes the current state only: the alerting rules decide
  * how long a condition must last before an alert fires.
  */
+import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
 import { HEALTH_REASONS, type HealthReason, type ServiceHealth } from '../model/service-health.js';
 
 /**
  * How long an instance's deregistration or timeout continues to affect the health of its service.
  */
 export const DEPARTURE_WINDOW_MS = 15 * 60_000;
+/** How long an instance may take to become UP before it counts as failed. */
+export const START_TIMEOUT_MS = 10 * 60_000;
 /** A service's calls count as failing when more than this fraction of them fail. */
 export const FAILING_SHARE = 0.05;
 /**
@@ -35,6 +38,15 @@ export interface HealthInput {
   readonly starting: number;
   readonly draining: number;
   readonly down: number;
+  /** The DOWN instances that are in maintenance mode, and have not failed. */
+  readonly inMaintenance?: number;
+  /** The DOWN instances that are new, and whose checks have not passed yet, as under an agent. */
+  readonly awaitingChecks?: number;
+  /** True if the start of an instance has timed out, and the UP count has not changed meanwhile. */
+  readonly isStartStuck?: boolean;
+  readonly isCrashLooping?: boolean;
+  /** The failed instances that were not replaced. Unlike `lost`, it is local and has no limit. */
+  readonly unreplaced?: number;
   /** The number of instances that are served although they are not healthy. */
   readonly suspect: number;
   /** The expected number of UP instances, or 0 if not set. */
@@ -75,6 +87,10 @@ export function areCallsFailing({ requests, failures, windowMs }: CallWindow): b
   return hasEnoughCalls && failures > FAILING_SHARE * requests;
 }
 
+export function isMostMissing(up: number, expected: number, failed: number): boolean {
+  return expected > 0 ? 2 * up < expected : failed >= MOST_MISSING_MIN && up < failed;
+}
+
 function getReason(input: HealthInput): HealthReason {
   if (input.failover === 'suspect') return 'only_suspects';
   if (input.failover === 'healthy') return reasonDuringFailover(input);
@@ -93,23 +109,35 @@ function reasonDuringFailover(input: HealthInput): HealthReason {
 function reasonWithNoneUp(input: HealthInput): HealthReason {
   const { starting, draining, down, suspect, expected, lost, lastDeparture, calls } = input;
   if (suspect > 0) return 'only_suspects';
-  if (expected > 0 || down > 0 || lost > 0 || areCallsFailing(calls)) return 'none_up';
+  const { inMaintenance = 0 } = input;
+  if (expected > 0 || down > inMaintenance || lost > 0 || areCallsFailing(calls)) return 'none_up';
   // The outage of a service with few calls must not end just because the loss is old.
   if (lastDeparture?.isLoss && calls.failures > 0) return 'none_up';
   const isRecent = lastDeparture !== undefined && lastDeparture.ageMs < DEPARTURE_WINDOW_MS;
   // A server in a crash loop is STARTING most of the time.
-  if (starting > 0 && isRecent && lastDeparture.isLoss) return 'none_up';
-  if (starting + draining > 0) return 'not_ready';
+  if (starting > 0 && hasRecentLoss(input)) return 'none_up';
+  if (input.isStartStuck) return 'start_stuck';
+  if (starting + draining + down > 0) return 'not_ready';
   return isRecent || lastDeparture?.isLoss ? 'empty' : 'idle';
+}
+
+function countFailed(input: HealthInput): number {
+  const { down, suspect, lost, inMaintenance = 0, awaitingChecks = 0, unreplaced = 0 } = input;
+  // The replacement of a crashed container also awaits its checks, and that is no scale-out.
+  const isScaleOut = !hasRecentLoss(input);
+  const failed = down - inMaintenance - (isScaleOut ? awaitingChecks : 0) + suspect + lost;
+  return lost < DEPARTURES_PER_SERVICE_MAX ? failed : Math.max(failed, unreplaced);
+}
+
+function hasRecentLoss({ lastDeparture }: HealthInput): boolean {
+  return lastDeparture?.isLoss === true && lastDeparture.ageMs < DEPARTURE_WINDOW_MS;
 }
 
 function reasonWithSomeUp(input: HealthInput): HealthReason {
   const { up, down, suspect, expected, lost, calls, lacksPrimary, conflictingClaims } = input;
   if (lacksPrimary) return 'no_primary';
-  const failedCount = down + suspect + lost;
-  const isMostMissing =
-    expected > 0 ? 2 * up < expected : failedCount >= MOST_MISSING_MIN && up < failedCount;
-  if (isMostMissing) return 'most_missing';
+  if (isMostMissing(up, expected, countFailed(input))) return 'most_missing';
+  if (input.isCrashLooping) return 'crash_loop';
   if (input.hasVersionShortage) return 'version_shortage';
   if (areCallsFailing(calls)) return 'calls_failing';
   if (conflictingClaims > 0) return 'primary_conflict';

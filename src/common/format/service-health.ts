@@ -12,11 +12,14 @@ type Summary = Omit<
 const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
   none_up: () => 'no instance is UP',
   only_suspects: () => 'only suspects are served',
-  not_ready: () => 'all instances are starting or draining',
+  start_stuck: () => 'the instances have been starting for over ten minutes',
+  not_ready: ({ down }) =>
+    `all instances are ${down > 0 ? 'in maintenance mode, ' : ''}starting or draining`,
   empty: () => 'the last instance has left',
   no_primary: () => 'no primary is UP',
   failed_over: () => 'failed over to another region',
   most_missing: () => 'fewer than half of the instances are UP',
+  crash_loop: () => 'the instances keep failing and restarting',
   version_shortage: () =>
     'fewer than half of the earlier instances serve while healthy ones are idle, or no approved version is available',
   calls_failing: ({ failedShare }) => `${Math.round(100 * failedShare)} % of the calls fail`,

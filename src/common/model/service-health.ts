@@ -9,7 +9,9 @@ export const HEALTH_REASONS = {
   none_up: 'down',
   /** No instance is UP, so clients are sent to suspects. */
   only_suspects: 'down',
-  /** Every instance is STARTING or DRAINING. */
+  /** No instance has been UP for ten minutes, and one has been STARTING all that time. */
+  start_stuck: 'down',
+  /** Every instance is STARTING, DRAINING or in maintenance mode. */
   not_ready: 'down',
   /** No instance is registered: the last one deregistered recently, or was lost a while ago. */
   empty: 'down',
@@ -19,6 +21,8 @@ export const HEALTH_REASONS = {
   failed_over: 'degraded',
   /** Fewer than half of the instances are UP. */
   most_missing: 'degraded',
+  /** Failures have taken most instances down three times, the last of them just now. */
+  crash_loop: 'degraded',
   /** The active version has less than half of the earlier instances, and others are held back. */
   version_shortage: 'degraded',
   /** Callers report that too many calls fail. */

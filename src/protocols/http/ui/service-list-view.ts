@@ -78,11 +78,13 @@ export function sumCounts(rows: readonly ServiceRow[]): InstanceStateCounts {
 const LABELS: Readonly<Record<HealthReason, string>> = {
   none_up: 'NONE UP',
   only_suspects: 'SUSPECT',
+  start_stuck: 'NONE UP',
   not_ready: 'NONE UP',
   empty: 'NONE UP',
   no_primary: 'NO PRIMARY',
   failed_over: 'FAILOVER',
   most_missing: 'TOO FEW',
+  crash_loop: 'CRASH LOOP',
   version_shortage: 'TOO FEW',
   calls_failing: 'FAILING',
   primary_conflict: 'CONFLICT',

@@ -6,13 +6,13 @@
 
 import { isPinnedPrimary } from '../../../common/catalog/roles.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
-import type { HealthInput } from '../../../common/catalog/service-health.js';
-import { getStateSince } from '../../../common/catalog/state-since.js';
+import { type HealthInput, START_TIMEOUT_MS } from '../../../common/catalog/service-health.js';
+import { getFailingSince, getStateSince } from '../../../common/catalog/state-since.js';
 import { getExpectedCount } from '../../../common/codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../../common/codec/instance.js';
 import { decodeServiceNode } from '../../../common/codec/service-node.js';
 import type { Departure } from '../../../common/model/audit-records.js';
-import type { TreeEvent } from '../../../common/model/event.js';
+import type { Cause, TreeEvent } from '../../../common/model/event.js';
 import type { CheckStatus, InstanceHealth } from '../../../common/model/health-check.js';
 import type { Revision } from '../../../common/model/id-types.js';
 import {
@@ -21,12 +21,15 @@ import {
   type Instance,
   isHealthy,
 } from '../../../common/model/instance.js';
+import { hasReason } from '../../../common/model/instance-status.js';
+import { DEPARTURES_PER_SERVICE_MAX } from '../../../common/model/limits.js';
 import { lastPathSegment, parentPath } from '../../../common/model/path.js';
 import type { HealthReason } from '../../../common/model/service-health.js';
 import type { ServiceHistory } from '../../../common/model/service-history.js';
 import type { State } from '../../state/state-machine.js';
 import type { StateCounts } from '../read-query-types.js';
 import { InstanceLosses } from './instance-losses.js';
+import { OutageHistory, type UpCountChange } from './outage-history.js';
 
 const EMPTY_BYTES = new Uint8Array();
 
@@ -189,6 +192,9 @@ class HealthCounters implements StateCounts {
   #claimChangeTime: number | undefined;
   #failoverChangeTime: number | undefined;
   #losses: InstanceLosses | undefined;
+  /** When the latest departed instances were created, by create revision. */
+  readonly #departedCreateTimes = new Map<Revision, number>();
+  readonly #outages = new OutageHistory();
 
   primaryInput(
     hasRecord: boolean,
@@ -208,9 +214,27 @@ class HealthCounters implements StateCounts {
 
   healthInput(departures: () => readonly Departure[], now: number) {
     const { up, starting, draining, down, suspect } = this;
-    this.#losses ??= new InstanceLosses(departures(), this.#entries, now);
+    const withCreateTime = (departure: Departure) => {
+      return { ...departure, createTime: this.#departedCreateTimes.get(departure.createRevision) };
+    };
+    this.#losses ??= new InstanceLosses(departures().map(withCreateTime), this.#entries, now);
     const settings = { expected: this.#expected, hasVersionShortage: this.#hasVersionShortage };
-    return { up, starting, draining, down, suspect, ...settings, ...this.#losses.at(now) };
+    const history = { ...this.#losses.at(now), ...this.#outages.at(now) };
+    return { up, starting, draining, down, suspect, ...settings, ...history, ...this.#scan(now) };
+  }
+
+  /** Examines the instances that are DOWN or STARTING. */
+  #scan(now: number) {
+    const result = { inMaintenance: 0, awaitingChecks: 0, isStartStuck: false };
+    const mayBeStuck = this.up === 0 && now - this.upChangeTime >= START_TIMEOUT_MS;
+    if (this.down === 0 && !mayBeStuck) return result;
+    for (const { state, since, downKind } of this.#entries.values()) {
+      const isOverdue = now - since >= START_TIMEOUT_MS;
+      if (downKind === 'maintenance') result.inMaintenance++;
+      if (downKind === 'new' && !isOverdue) result.awaitingChecks++;
+      if (state === 'STARTING' && isOverdue && mayBeStuck) result.isStartStuck = true;
+    }
+    return result;
   }
 
   /**
@@ -234,6 +258,7 @@ class HealthCounters implements StateCounts {
       return this.upChangeTime;
     if (reason === 'primary_conflict' || reason === 'no_primary') return this.#claimChangeTime;
     if (reason === 'failed_over') return this.#failoverChangeTime;
+    if (reason === 'crash_loop') return this.#outages.firstOutageTime;
     if (reason === 'instances_lost') return this.#losses?.lastLossTime;
     if (reason !== 'instances_down' && reason !== 'suspects') return undefined;
     const state = reason === 'suspects' ? 'SUSPECT' : 'DOWN';
@@ -248,10 +273,21 @@ class HealthCounters implements StateCounts {
     const { up } = this;
     const entry = event.type === 'deleted' ? undefined : toInstanceEntry(event, time);
     const id = lastPathSegment(event.path);
-    this.#recordChangeTimes(this.#entries.get(id), entry, time);
+    const previous = this.#entries.get(id);
+    this.#recordChangeTimes(previous, entry, time);
+    if (previous !== undefined && entry === undefined) this.#recordCreateTime(previous);
     if (this.set(id, entry)) this.since = time;
-    if (this.up !== up) this.upChangeTime = time;
-    return this.cursor === undefined ? this.up - up : 0;
+    if (this.up === up) return 0;
+    this.upChangeTime = time;
+    if (this.cursor !== undefined) return 0;
+    const kind = this.up > up ? 'started' : classifyUpLoss(entry, event.cause);
+    this.#outages.record({ up: this.up, expected: this.#expected, kind, time });
+    return this.up - up;
+  }
+
+  #recordCreateTime({ createRevision, createTime }: InstanceEntry): void {
+    const times = this.#departedCreateTimes.set(createRevision, createTime);
+    if (times.size > DEPARTURES_PER_SERVICE_MAX) times.delete(times.keys().next().value!);
   }
 
   #recordChangeTimes(
@@ -311,6 +347,9 @@ interface InstanceEntry {
   since: number;
   readonly failover: string | undefined;
   readonly createRevision: Revision;
+  readonly createTime: number;
+  /** Set if the instance is DOWN without having failed. A `new` one has never passed its checks. */
+  readonly downKind: 'maintenance' | 'new' | undefined;
 }
 
 export const COUNTER_BY_STATE = {
@@ -336,11 +375,27 @@ function toInstanceEntry(
     state: getDisplayState(instance),
     since: eventTime ?? getStateSince(instance, node.stat.modifyTime),
     createRevision,
+    createTime: node.stat.createTime,
+    downKind: getDownKind(instance, node.stat.createTime),
     checks: node.extension?.health.checks,
     claim: getClaimKind(instance),
     isPinned: isPinnedPrimary(instance),
     failover: instance.annotations?.failover,
   };
+}
+
+function getDownKind(instance: Instance, createTime: number): InstanceEntry['downKind'] {
+  if (instance.state !== 'DOWN') return undefined;
+  // A server is usually stopped during its maintenance, so its checks do not matter then.
+  if (hasReason(instance, 'maintenance')) return 'maintenance';
+  const failingSince = getFailingSince(instance);
+  return failingSince !== undefined && failingSince <= createTime ? 'new' : undefined;
+}
+
+/** Classifies the event by which an instance ceased to be UP. */
+function classifyUpLoss(entry: InstanceEntry | undefined, cause: Cause): UpCountChange['kind'] {
+  if (entry === undefined) return cause === 'expiry' || cause === 'grace' ? 'failed' : 'stopped';
+  return entry.state === 'DRAINING' || entry.downKind === 'maintenance' ? 'stopped' : 'failed';
 }
 
 function getClaimKind(instance: Instance): ClaimKind | undefined {

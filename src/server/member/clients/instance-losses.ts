@@ -7,8 +7,16 @@ import type { Departure } from '../../../common/model/audit-records.js';
 import { isLoss, isPossibleLoss } from '../../../common/model/cluster-events.js';
 import type { Revision } from '../../../common/model/id-types.js';
 
-/** The currently registered instances with their create revisions, by instance ID. */
-type PresentInstances = ReadonlyMap<string, { readonly createRevision: Revision }>;
+interface Creation {
+  readonly createRevision: Revision;
+  /** Undefined if the instance left before this member counted its service. */
+  readonly createTime: number | undefined;
+}
+
+/** The currently registered instances, by instance ID. */
+type PresentInstances = ReadonlyMap<string, Creation>;
+
+export type DepartedInstance = Departure & Creation;
 
 /**
  * Computes how many instances a service has lost. Must be rebuilt when the service's instances
@@ -26,7 +34,11 @@ export class InstanceLosses {
    * `departures` are the service's deregistration records, oldest first. `now` is in Unix
    * milliseconds.
    */
-  constructor(departures: readonly Departure[], presentInstances: PresentInstances, now: number) {
+  constructor(
+    departures: readonly DepartedInstance[],
+    presentInstances: PresentInstances,
+    now: number,
+  ) {
     this.#last = departures.at(-1);
     const latestDepartureById = new Map(departures.map((departure) => [departure.id, departure]));
     const absentInstances = [...latestDepartureById.values()].filter(
@@ -35,15 +47,12 @@ export class InstanceLosses {
     const isLost = presentInstances.size === 0 ? isPossibleLoss : isLoss;
     this.#losses = absentInstances
       .filter((departure) => isLost(departure) && now - departure.time < DEPARTURE_WINDOW_MS)
-      .map(({ time, revision }) => {
-        const departedSince = absentInstances.filter(
-          (departure) => departure.createRevision < revision && departure.revision >= revision,
-        );
+      .map((loss) => {
+        const departedSince = absentInstances.filter((departure) => wasPeer(departure, loss));
         return {
-          time,
+          time: loss.time,
           shrinkage:
-            departedSince.length -
-            countNewInstances(presentInstances, latestDepartureById, revision),
+            departedSince.length - countNewInstances(presentInstances, latestDepartureById, loss),
         };
       });
   }
@@ -74,22 +83,33 @@ export class InstanceLosses {
   }
 }
 
-/** Counts the instances that joined after a revision, excluding those that only re-registered. */
+/**
+ * Returns whether an instance joined after another had failed. The cluster notices a failure only
+ * after a timeout, and a process manager often starts the replacement sooner.
+ */
+function joinedAfter({ createRevision, createTime }: Creation, loss: Departure): boolean {
+  if (createRevision >= loss.revision) return true;
+  const delayMs = { expired: loss.timeoutMs, disconnected: loss.graceMs }[loss.reason as string];
+  if (delayMs === undefined || createTime === undefined) return false;
+  return createRevision > loss.createRevision && createTime > loss.time - delayMs;
+}
+
+/** Returns whether a departed instance was registered when the lost one failed. */
+function wasPeer(departure: DepartedInstance, loss: Departure): boolean {
+  return !joinedAfter(departure, loss) && departure.revision >= loss.revision;
+}
+
+/** Counts the instances that joined after a failure, excluding those that only re-registered. */
 function countNewInstances(
   presentInstances: PresentInstances,
-  departures: ReadonlyMap<string, Departure>,
-  revision: Revision,
+  departures: ReadonlyMap<string, DepartedInstance>,
+  loss: Departure,
 ): number {
   let count = 0;
-  for (const [id, { createRevision }] of presentInstances) {
-    if (createRevision < revision) continue;
+  for (const [id, instance] of presentInstances) {
+    if (!joinedAfter(instance, loss)) continue;
     const previousDeparture = departures.get(id);
-    if (
-      previousDeparture === undefined ||
-      previousDeparture.createRevision >= revision ||
-      previousDeparture.revision < revision
-    )
-      count++;
+    if (previousDeparture === undefined || !wasPeer(previousDeparture, loss)) count++;
   }
   return count;
 }

@@ -30,6 +30,7 @@ test('the alert rules select only health reasons that the members report', () =>
     'empty',
     // Its alert uses `rollcall_region_failover`, which a more severe reason does not hide.
     'failed_over',
+    'instances_lost',
     'instances_down',
     'idle',
     'ok',
