@@ -240,7 +240,7 @@ export const DIFFERENCES: readonly Difference[] = [
     topic: 'Delta fetches',
     eureka: 'A delta has the changes of the last 3 min, as `ADDED`, `MODIFIED` or `DELETED`.',
     rollcall:
-      'Up to 1,000 instances, it has all of them as `ADDED`, so a client that missed an update is corrected immediately. A larger catalog has the changes of the last 3 min, or everything if the member started within that time or the changes exceed their [memory budget](../reference/memory.md). As with Eureka, a client that was cut off for longer keeps outdated instances if the number in each status is unchanged. Within that budget, instances that left in the last 3 min, and since the member started, are `DELETED`.',
+      'Up to 1,000 instances, it has all of them as `ADDED`, so a client that missed an update is corrected immediately. A larger catalog has the changes of the last 3 min, or everything if the member started within that time or the changes exceed their [memory budget](../reference/memory.md). As with Eureka, a client that reached no member for longer keeps outdated instances if the number in each status is unchanged. Within that budget, instances that left in the last 3 min, and since the member started, are `DELETED`.',
     covers: ({ field, eureka, rollcall }) =>
       field === 'actionType' && eureka === 'MODIFIED' && rollcall === 'ADDED',
   },
