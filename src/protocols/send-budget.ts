@@ -8,9 +8,6 @@ import { SharedBudget } from '../common/admission/fair-share.js';
 import { CONNECTION_UNSENT_BYTES_MAX, SEND_BYTES_GUARANTEED } from '../common/model/limits.js';
 import { MAX_MEMORY_BUDGETS } from '../common/model/memory-budgets.js';
 
-/** For each large message that streams are sending, their number and the client that is charged. */
-const sharedCharges = new WeakMap<Uint8Array, { holderCount: number; readonly quotaKey: string }>();
-
 export class SendBudget {
   readonly #memberBudget: SharedBudget;
   /**
@@ -19,7 +16,7 @@ export class SendBudget {
    */
   #quotaKey = '';
   #unsentBytes = 0;
-  /** The part of `#unsentBytes` that is in `sharedCharges`. */
+  /** The part of `#unsentBytes` that is in shared messages. */
   #sharedBytes = 0;
   #waiting = new Set<() => void>();
   readonly #closeListeners: (() => void)[] = [];
@@ -36,7 +33,7 @@ export class SendBudget {
   get #limit(): number {
     const otherConnectionBytes = Math.max(
       0,
-      this.#memberBudget.usageByKey.get(this.#quotaKey) - this.#unsentBytes,
+      this.#memberBudget.getUsedBy(this.#quotaKey) - this.#unsentBytes,
     );
     return Math.min(
       CONNECTION_UNSENT_BYTES_MAX,
@@ -50,9 +47,9 @@ export class SendBudget {
    */
   assignQuotaKey(quotaKey: string): void {
     const ownBytes = this.#unsentBytes - this.#sharedBytes;
-    this.#memberBudget.usageByKey.add(this.#quotaKey, -ownBytes);
+    this.#memberBudget.add(this.#quotaKey, -ownBytes);
     this.#quotaKey = quotaKey;
-    this.#memberBudget.usageByKey.add(quotaKey, ownBytes);
+    this.#memberBudget.add(quotaKey, ownBytes);
   }
 
   /**
@@ -101,11 +98,11 @@ export class SendBudget {
 
   reserve(bytes: number): void {
     this.#unsentBytes += bytes;
-    this.#charge(this.#quotaKey, bytes);
+    this.#memberBudget.add(this.#quotaKey, bytes);
   }
 
   release(bytes: number): void {
-    this.#charge(this.#quotaKey, -bytes);
+    this.#memberBudget.add(this.#quotaKey, -bytes);
     this.#onSent(bytes);
   }
 
@@ -115,24 +112,14 @@ export class SendBudget {
    */
   reserveShared(message: Uint8Array): () => void {
     const { length } = message;
-    const charge = sharedCharges.get(message) ?? { holderCount: 0, quotaKey: this.#quotaKey };
-    sharedCharges.set(message, charge);
-    if (charge.holderCount++ === 0) this.#charge(charge.quotaKey, length);
+    this.#memberBudget.retain(message, this.#quotaKey, length);
     this.#unsentBytes += length;
     this.#sharedBytes += length;
     return () => {
-      if (--charge.holderCount === 0) {
-        sharedCharges.delete(message);
-        this.#charge(charge.quotaKey, -length);
-      }
+      this.#memberBudget.release(message);
       this.#sharedBytes -= length;
       this.#onSent(length);
     };
-  }
-
-  #charge(quotaKey: string, bytes: number): void {
-    this.#memberBudget.used += bytes;
-    this.#memberBudget.usageByKey.add(quotaKey, bytes);
   }
 
   #onSent(bytes: number): void {

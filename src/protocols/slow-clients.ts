@@ -42,14 +42,14 @@ export class SlowClientMonitor {
       lastBytesWritten: Number.NEGATIVE_INFINITY,
     };
     this.#pending.set(socket, state);
-    this.#memberBudget.used += socket.writableLength - state.bytes;
+    this.#memberBudget.add(undefined, socket.writableLength - state.bytes);
     state.bytes = socket.writableLength;
     this.#scheduleCheck();
   }
 
   /** Records that the connection's buffer has drained, or that it has closed. */
   untrack(socket: MonitoredConnection): void {
-    this.#memberBudget.used -= this.#pending.get(socket)?.bytes ?? 0;
+    this.#memberBudget.add(undefined, -(this.#pending.get(socket)?.bytes ?? 0));
     this.#pending.delete(socket);
   }
 

@@ -5,7 +5,7 @@
  */
 import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
 import { FAIR_SHARE_FACTOR, OPERATOR_RESERVED_SHARE } from '../model/limits.js';
-import { UsageCounter } from './fair-share.js';
+import { UsageLedger } from './fair-share.js';
 
 const KIB = 1024;
 
@@ -35,21 +35,7 @@ export const GUARANTEED = { calls: 8, requestBytes: 16 * KIB } as const;
 /** The share of the budget that a client's long polls leave to its other requests. */
 const LONG_POLL_HEADROOM = 0.02;
 
-export class ClientMemory {
-  readonly limit: number;
-  used = 0;
-  readonly #usageByKey = new UsageCounter();
-
-  constructor(limitBytes: number) {
-    this.limit = limitBytes;
-  }
-
-  /** Charges a client, or releases memory if `bytes` is negative. */
-  add(quotaKey: string, bytes: number): void {
-    this.used += bytes;
-    this.#usageByKey.add(quotaKey, bytes);
-  }
-
+export class ClientMemory extends UsageLedger {
   /**
    * Returns whether a client may take more. Its share is computed without the operators' reserve, so
    * that several heavy clients still leave memory for light ones. The member's own watches are
@@ -75,13 +61,13 @@ export class ClientMemory {
 
   /** Returns the limit at which the client's usage would equal its share. */
   #getRequiredBytes(quotaKey: string): number {
-    return this.used + this.#usageByKey.get(quotaKey) / FAIR_SHARE_FACTOR;
+    return this.used + this.getUsedBy(quotaKey) / FAIR_SHARE_FACTOR;
   }
 
   /** Returns the message for a client that is not admitted. */
   describeRejection(quotaKey: string): string {
     const toMib = (bytes: number) => (bytes / KIB / KIB).toFixed(1);
-    return `connections, watches and requests use ${toMib(this.used)} of ${toMib(this.limit)} MiB here, ${toMib(this.#usageByKey.get(quotaKey))} MiB of it for ${quotaKey || 'clients like this one'}: close some, or give this process more memory`;
+    return `connections, watches and requests use ${toMib(this.used)} of ${toMib(this.limit)} MiB here, ${toMib(this.getUsedBy(quotaKey))} MiB of it for ${quotaKey || 'clients like this one'}: close some, or give this process more memory`;
   }
 }
 

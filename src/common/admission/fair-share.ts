@@ -98,22 +98,75 @@ export class UsageCounter {
 }
 
 /**
+ * The limit of a resource and its use, in total and per quota key. It only counts: its owner decides
+ * what to admit, and must release each amount under the key that it was charged to.
+ */
+export class UsageLedger {
+  readonly limit: number;
+  readonly #usageByKey = new UsageCounter();
+  #used = 0;
+
+  constructor(limit: number) {
+    this.limit = limit;
+  }
+
+  get used(): number {
+    return this.#used;
+  }
+
+  getUsedBy(key: string): number {
+    return this.#usageByKey.get(key);
+  }
+
+  getUsage(key: string): ResourceUsage {
+    return { limit: this.limit, used: this.#used, usedByClient: this.getUsedBy(key) };
+  }
+
+  /** Charges a client, or releases if `amount` is negative. Without a key, only the total changes. */
+  add(key: string | undefined, amount: number): void {
+    this.#used += amount;
+    if (key !== undefined && amount !== 0) this.#usageByKey.add(key, amount);
+  }
+}
+
+/**
  * A resource budget shared by all connections of a member. Each client may use a multiple of the
  * free capacity, so the total stays below the limit without coordination, and a client that uses
  * nothing always gets some.
  */
-export class SharedBudget {
-  readonly limit: number;
-  /** The usage per quota key, summed over all of its connections. */
-  readonly usageByKey = new UsageCounter();
-  used = 0;
-  /** Number of requests that wait for capacity. Stalled connections are closed while there are any. */
-  queuedCount = 0;
+export class SharedBudget extends UsageLedger {
   /** The listeners that wait for their clients' shares, with their quota keys, oldest first. */
   readonly #waiters = new Map<() => void, string>();
+  readonly #charges = new WeakMap<object, { key: string; amount: number; holderCount: number }>();
+  #queuedCount = 0;
 
-  constructor(limit: number) {
-    this.limit = limit;
+  /** Number of requests that wait for capacity. Stalled connections are closed while there are any. */
+  get queuedCount(): number {
+    return this.#queuedCount;
+  }
+
+  addQueued(delta: number): void {
+    this.#queuedCount += delta;
+  }
+
+  /** Adds a holder to an item that clients share. The item counts once, for its first holder. */
+  retain(item: object, key: string, amount: number): void {
+    const charge = this.#charges.get(item) ?? { key, amount, holderCount: 0 };
+    if (charge.holderCount++ > 0) return;
+    this.#charges.set(item, charge);
+    this.add(key, amount);
+  }
+
+  isRetained(item: object): boolean {
+    return this.#charges.has(item);
+  }
+
+  /** Reverses one `retain`. */
+  release(item: object): void {
+    const charge = this.#charges.get(item)!;
+    if (--charge.holderCount > 0) return;
+    this.#charges.delete(item);
+    this.add(charge.key, -charge.amount);
   }
 
   /** The amount that one client may use right now. */
@@ -122,7 +175,7 @@ export class SharedBudget {
   }
 
   isWithinShare(key: string): boolean {
-    return this.usageByKey.get(key) < this.share;
+    return this.getUsedBy(key) < this.share;
   }
 
   /** Calls `wake` once, from a `wakeWaiters` at which the client is within its share. */

@@ -4,7 +4,7 @@
  * A view counts for the client that put it to use.
  */
 import { overloadedError, type RollcallError } from '../model/errors.js';
-import { UsageCounter } from './fair-share.js';
+import { UsageLedger } from './fair-share.js';
 
 export interface BudgetedView {
   /** Frees the view, and fails its readers with the error. It has already left the budget. */
@@ -12,15 +12,17 @@ export interface BudgetedView {
 }
 
 export class ViewBudget {
-  readonly limit: number;
-  used = 0;
+  readonly #ledger: UsageLedger;
   readonly #views = new Map<BudgetedView, { bytes: number; quotaKey: string }>();
-  readonly #usageByKey = new UsageCounter();
   /** Least recently used first. */
   readonly #unused = new Set<BudgetedView>();
 
   constructor(limitBytes: number) {
-    this.limit = limitBytes;
+    this.#ledger = new UsageLedger(limitBytes);
+  }
+
+  get used(): number {
+    return this.#ledger.used;
   }
 
   /** Adds a view, or marks an unused one as used. */
@@ -28,8 +30,8 @@ export class ViewBudget {
     const usage = this.#views.get(view);
     if (usage === undefined) this.#views.set(view, { bytes: 0, quotaKey });
     else if (this.#unused.delete(view)) {
-      this.#add(usage.quotaKey, -usage.bytes);
-      this.#add(quotaKey, usage.bytes);
+      this.#ledger.add(usage.quotaKey, -usage.bytes);
+      this.#ledger.add(quotaKey, usage.bytes);
       usage.quotaKey = quotaKey;
     }
   }
@@ -42,33 +44,28 @@ export class ViewBudget {
   resize(view: BudgetedView, bytes: number): void {
     const usage = this.#views.get(view);
     if (usage === undefined) return;
-    this.#add(usage.quotaKey, bytes - usage.bytes);
+    this.#ledger.add(usage.quotaKey, bytes - usage.bytes);
     usage.bytes = bytes;
-    while (this.used > this.limit) {
+    while (this.used > this.#ledger.limit) {
       const [evicted = this.#findHeaviest()] = this.#unused;
       this.delete(evicted);
-      const text = `the instance lists that clients read exceed their memory budget of ${Math.round(this.limit / 2 ** 20)} MiB: read fewer services, or give this process more memory`;
+      const text = `the instance lists that clients read exceed their memory budget of ${Math.round(this.#ledger.limit / 2 ** 20)} MiB: read fewer services, or give this process more memory`;
       evicted.evict(overloadedError(text));
     }
   }
 
   delete(view: BudgetedView): void {
     const usage = this.#views.get(view);
-    if (usage !== undefined) this.#add(usage.quotaKey, -usage.bytes);
+    if (usage !== undefined) this.#ledger.add(usage.quotaKey, -usage.bytes);
     this.#views.delete(view);
     this.#unused.delete(view);
-  }
-
-  #add(quotaKey: string, bytes: number): void {
-    this.used += bytes;
-    this.#usageByKey.add(quotaKey, bytes);
   }
 
   #findHeaviest(): BudgetedView {
     let heaviest: BudgetedView | undefined;
     let [clientBytes, viewBytes] = [0, 0];
     this.#views.forEach(({ quotaKey, bytes }, view) => {
-      const total = this.#usageByKey.get(quotaKey);
+      const total = this.#ledger.getUsedBy(quotaKey);
       if ((total - clientBytes || bytes - viewBytes) < 0) return;
       heaviest = view;
       clientBytes = total;

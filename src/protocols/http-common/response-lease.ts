@@ -19,14 +19,7 @@ interface Body {
   readonly storedBytes: number;
 }
 
-interface Charge {
-  readonly quotaKey: string;
-  readonly bytes: number;
-  holderCount: number;
-}
-
 const getLedger = memoizeWeak((_: SharedBudget) => ({
-  charges: new Map<Body, Charge>(),
   /** The responses that wait for their clients to read, with the longest wait first. */
   writers: new Map<ResponseLease, { readonly sinceMs: number; disconnect(): void }>(),
   retries: new RetryQueue(),
@@ -88,9 +81,9 @@ export class ResponseLease {
         if (requiredBytes === undefined || isOver()) throw error;
         if (this.#body === undefined) this.clear();
         const isReady = () => isOver() || this.#evictFor(requiredBytes);
-        this.#budget.queuedCount++;
+        this.#budget.addQueued(1);
         const retry = async () => {
-          this.#budget.queuedCount--;
+          this.#budget.addQueued(-1);
           this.throwIfAbandoned();
           if (isOver()) throw error;
           return attempt();
@@ -108,7 +101,7 @@ export class ResponseLease {
     if (added > 0 && !this.#evictFor(added))
       throw this.#createError(toCharge(2 * (this.#reservedBytes + bytes), this.#budget));
     this.#reservedBytes += bytes;
-    this.#add(this.quotaKey, added);
+    this.#budget.add(this.quotaKey, added);
   }
 
   /** Replaces the reserved memory and any earlier body with this one. Throws like `reserve`. */
@@ -116,8 +109,7 @@ export class ResponseLease {
     this.throwIfAbandoned();
     if (body === this.#body) return;
     this.clear();
-    const isCharged = getLedger(this.#budget).charges.has(body);
-    const bytes = isCharged ? 0 : toCharge(body.storedBytes, this.#budget);
+    const bytes = this.#budget.isRetained(body) ? 0 : toCharge(body.storedBytes, this.#budget);
     if (bytes > 0 && !this.#evictFor(bytes)) throw this.#createError(bytes);
     this.holdAdmitted(body);
   }
@@ -128,10 +120,7 @@ export class ResponseLease {
     this.clear();
     const bytes = toCharge(body.storedBytes, this.#budget);
     if (this.#isClosed || bytes === 0) return;
-    const { charges } = getLedger(this.#budget);
-    const charge = charges.get(body) ?? { quotaKey: this.quotaKey, bytes, holderCount: 0 };
-    if (charge.holderCount++ === 0) this.#add(charge.quotaKey, bytes);
-    charges.set(body, charge);
+    this.#budget.retain(body, this.quotaKey, bytes);
     this.#body = body;
   }
 
@@ -154,27 +143,21 @@ export class ResponseLease {
   beginWrite(copiedBytes: number, disconnect: () => void): void {
     if (this.#isClosed) return;
     this.#copiedBytes += copiedBytes;
-    this.#add(this.quotaKey, copiedBytes);
+    this.#budget.add(this.quotaKey, copiedBytes);
     getLedger(this.#budget).writers.set(this, { sinceMs: this.#clock.nowMs(), disconnect });
   }
 
   endWrite(): void {
-    this.#add(this.quotaKey, -this.#copiedBytes);
+    this.#budget.add(this.quotaKey, -this.#copiedBytes);
     this.#copiedBytes = 0;
     getLedger(this.#budget).writers.delete(this);
   }
 
   /** Releases the reserved memory and the body. */
   clear(): void {
-    this.#add(this.quotaKey, -this.#reservedCharge);
+    this.#budget.add(this.quotaKey, -this.#reservedCharge);
     this.#reservedBytes = 0;
-    if (this.#body === undefined) return;
-    const { charges } = getLedger(this.#budget);
-    const charge = charges.get(this.#body)!;
-    if (--charge.holderCount === 0) {
-      this.#add(charge.quotaKey, -charge.bytes);
-      charges.delete(this.#body);
-    }
+    if (this.#body !== undefined) this.#budget.release(this.#body);
     this.#body = undefined;
   }
 
@@ -188,12 +171,6 @@ export class ResponseLease {
     return toCharge(this.#reservedBytes, this.#budget);
   }
 
-  #add(quotaKey: string, bytes: number): void {
-    if (bytes === 0) return;
-    this.#budget.used += bytes;
-    this.#budget.usageByKey.add(quotaKey, bytes);
-  }
-
   /**
    * Disconnects stalled clients until `bytes` fit, and returns whether they do. A client that takes
    * any must be within its share afterwards, so that capacity remains for lighter ones.
@@ -203,7 +180,7 @@ export class ResponseLease {
     const hasCapacity = () =>
       bytes === 0
         ? budget.share > 0
-        : budget.usageByKey.get(this.quotaKey) + bytes <= budget.share - bytes * FAIR_SHARE_FACTOR;
+        : budget.getUsedBy(this.quotaKey) + bytes <= budget.share - bytes * FAIR_SHARE_FACTOR;
     for (const [lease, { sinceMs, disconnect }] of getLedger(this.#budget).writers) {
       if (hasCapacity() || this.#clock.nowMs() - sinceMs < HTTP_WRITE_STALL_MS) break;
       lease.close();
@@ -213,9 +190,9 @@ export class ResponseLease {
   }
 
   #createError(requiredBytes: number): RollcallError {
-    const { used, limit, usageByKey } = this.#budget;
+    const { used, limit, usedByClient } = this.#budget.getUsage(this.quotaKey);
     const error = overloadedError(
-      `the send buffer is full: unfinished responses hold ${used} of ${limit} bytes, ${usageByKey.get(this.quotaKey)} of them for this client: retry, or try another member`,
+      `the send buffer is full: unfinished responses hold ${used} of ${limit} bytes, ${usedByClient} of them for this client: retry, or try another member`,
     );
     requiredBytesByError.set(error, requiredBytes);
     return error;

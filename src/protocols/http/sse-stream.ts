@@ -316,8 +316,7 @@ export class EventStream {
 
   #setUnsentBytes(bytes: number): void {
     const { sendBufferBudget } = this.#deps;
-    sendBufferBudget.used += bytes - this.#unsentBytes;
-    sendBufferBudget.usageByKey.add(this.#quotaKey, bytes - this.#unsentBytes);
+    sendBufferBudget.add(this.#quotaKey, bytes - this.#unsentBytes);
     const isReleased = bytes < this.#unsentBytes;
     this.#unsentBytes = bytes;
     if (isReleased) sendBufferBudget.wakeWaiters();

@@ -3,7 +3,7 @@
  * member. The protocol adapter on the target interprets and authorizes them.
  */
 
-import { quotaKey, SharedBudget, withinFairShare } from '../../common/admission/fair-share.js';
+import { quotaKey, UsageLedger, withinFairShare } from '../../common/admission/fair-share.js';
 import { RollcallError } from '../../common/model/errors.js';
 import type { ForwardedRequest } from '../../common/model/peer-messages.js';
 import type { Transport } from '../transport/transport.js';
@@ -31,7 +31,7 @@ export class MemberForwarder implements MemberForwarding {
    * Forwarded requests in flight. They are limited per client, because any client with a role may
    * send them.
    */
-  readonly #inFlight = new SharedBudget(FORWARDED_REQUESTS_MAX);
+  readonly #inFlight = new UsageLedger(FORWARDED_REQUESTS_MAX);
 
   constructor(deps: MemberForwarderDeps) {
     this.#deps = deps;
@@ -62,9 +62,9 @@ export class MemberForwarder implements MemberForwarding {
     if (!member.reachable)
       throw new RollcallError('UNAVAILABLE', `${name} is unreachable from ${self}`);
     const key = quotaKey(identities);
-    if (!this.#withinFairShare(key, identities))
+    if (!withinFairShare(this.#inFlight.getUsage(key), () => this.#deps.isOperator(identities)))
       throw new RollcallError('OVERLOADED', `${self} has too many forwarded requests in flight`);
-    this.#adjustInFlight(key, 1);
+    this.#inFlight.add(key, 1);
     try {
       return await transport.forwardRequest(member.status.id, request, timeoutMs);
     } catch (cause) {
@@ -74,18 +74,7 @@ export class MemberForwarder implements MemberForwarding {
         cause,
       });
     } finally {
-      this.#adjustInFlight(key, -1);
+      this.#inFlight.add(key, -1);
     }
-  }
-
-  #withinFairShare(key: string, identities: readonly string[]): boolean {
-    const { limit, used, usageByKey } = this.#inFlight;
-    const usage = { limit, used, usedByClient: usageByKey.get(key) };
-    return withinFairShare(usage, () => this.#deps.isOperator(identities));
-  }
-
-  #adjustInFlight(key: string, delta: number): void {
-    this.#inFlight.used += delta;
-    this.#inFlight.usageByKey.add(key, delta);
   }
 }

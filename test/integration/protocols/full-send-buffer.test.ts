@@ -46,10 +46,10 @@ test.each([
   const budget = service.connections.sendBufferBudget;
   const add = vi.spyOn(RetryQueue.prototype, 'add');
   onTestFinished(() => add.mockRestore());
-  budget.used += budget.limit;
+  budget.add(undefined, budget.limit);
   const response = fetch(`http://${address}${path}`);
   await eventually(() => add.mock.calls.length > 0).finally(() => {
-    budget.used -= budget.limit;
+    budget.add(undefined, -budget.limit);
   });
   const names = (await (await response).text()).match(/n[0-9a-f]{60}/g);
   expect(new Set(names)).toEqual(new Set(NAMES));

@@ -114,7 +114,7 @@ test.each(['is arriving', 'has grown'])(
     const budget = new ViewBudget(100_000);
     const pool = new Pool({ time: clock, sizeMax: 1, name: 'catalogs', budget });
     pool.acquire('', () => view);
-    if (phase === 'is arriving') assembler.pendingNodes = [{ data: Buffer.alloc(budget.limit) }];
+    if (phase === 'is arriving') assembler.pendingNodes = [{ data: Buffer.alloc(100_000) }];
     else {
       send(SNAPSHOT, LIVE);
       await clock.advance(1_000);

@@ -4,7 +4,7 @@
  * quorum has recorded it (guarantee HC1).
  */
 
-import { type ResourceUsage, UsageCounter } from '../../../common/admission/fair-share.js';
+import { type ResourceUsage, UsageLedger } from '../../../common/admission/fair-share.js';
 import type { MemberId } from '../../../common/model/id-types.js';
 import {
   type CheckHeartbeat,
@@ -35,8 +35,7 @@ export class CheckHeartbeatSender {
   readonly #state: State;
   /** The batches that have no reply yet, by message number. */
   readonly #batches = new Map<number, Batch>();
-  readonly #usageByKey = new UsageCounter();
-  #count = 0;
+  readonly #pending = new UsageLedger(CHECK_HEARTBEATS_PENDING_MAX);
   #lastNumber: number;
   #nextDeadlineMs = Number.POSITIVE_INFINITY;
 
@@ -52,15 +51,13 @@ export class CheckHeartbeatSender {
   }
 
   getUsage(quotaKey: string): ResourceUsage {
-    const usedByClient = this.#usageByKey.get(quotaKey);
-    return { limit: CHECK_HEARTBEATS_PENDING_MAX, used: this.#count, usedByClient };
+    return this.#pending.getUsage(quotaKey);
   }
 
   add(slot: Slot, heartbeat: CheckHeartbeat): void {
     const { quotaKey } = slot.connection.binding;
     this.#getOpenBatch().heartbeats.push({ heartbeat, slot, quotaKey });
-    this.#usageByKey.add(quotaKey, 1);
-    this.#count++;
+    this.#pending.add(quotaKey, 1);
     this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, slot.deadlineMs);
   }
 
@@ -114,8 +111,7 @@ export class CheckHeartbeatSender {
 
   #remove(number: number, { heartbeats }: Batch): void {
     this.#batches.delete(number);
-    this.#count -= heartbeats.length;
-    for (const { quotaKey } of heartbeats) this.#usageByKey.add(quotaKey, -1);
+    for (const { quotaKey } of heartbeats) this.#pending.add(quotaKey, -1);
   }
 }
 

@@ -65,9 +65,9 @@ test('slow clients with equal permissions hold one body, although other keys cha
 
 function limitFreeBytes(bytes: number): void {
   const budget = getBudget();
-  budget.used += budget.limit - bytes;
+  budget.add(undefined, budget.limit - bytes);
   onTestFinished(() => {
-    budget.used -= budget.limit - bytes;
+    budget.add(undefined, bytes - budget.limit);
   });
 }
 

@@ -103,9 +103,9 @@ test("when the member's limit on unsent response bytes is exceeded, only the cli
   const call = startCall('/rollcall.v1.Tree/Get', codec('GetRequest').encode({ path: '/big' }));
   // A response that has not begun would wait for capacity, and hold no memory.
   await new Promise((resolve) => call.once('response', resolve));
-  sendBufferBudget.used += sendBufferBudget.limit;
+  sendBufferBudget.add(undefined, sendBufferBudget.limit);
   await eventually(() => session.destroyed);
-  sendBufferBudget.used -= sendBufferBudget.limit;
+  sendBufferBudget.add(undefined, -sendBufferBudget.limit);
   await eventually(() => sendBufferBudget.used === 0);
   expect(idleSession.destroyed).toBe(false);
   idleSession.destroy();

@@ -88,7 +88,7 @@ test('unread HTTP responses count against the shared send budget, and large resp
   const socket = openSocket().pause();
   socket.write(formatRequest('GET', '/nodes/large').repeat(20));
   await until(() => sendBufferBudget.used > 0, 'unread bytes are counted');
-  sendBufferBudget.used += sendBufferBudget.limit;
+  sendBufferBudget.add(undefined, sendBufferBudget.limit);
   const enqueue = vi.spyOn(RetryQueue.prototype, 'add');
   onTestFinished(() => enqueue.mockRestore());
   const response = http.request('/nodes/large');
@@ -99,7 +99,7 @@ test('unread HTTP responses count against the shared send budget, and large resp
     body: { code: 'OVERLOADED', outcome: 'not-applied' },
   });
   expect((await http.request('/services')).status).toBe(200);
-  sendBufferBudget.used -= sendBufferBudget.limit;
+  sendBufferBudget.add(undefined, -sendBufferBudget.limit);
   socket.destroy();
   await until(() => sendBufferBudget.used === 0, 'the send budget is released');
   expect((await http.request('/nodes/large')).status).toBe(200);
@@ -167,9 +167,9 @@ test('a stalled event stream is closed for a response that waits for its memory'
   for (let i = 0; i < 12; i++) await put();
   // The stream is within its share, but the response does not fit beside it.
   const occupiedBytes = budget.limit - budget.used - 1_000_000;
-  budget.used += occupiedBytes;
+  budget.add(undefined, occupiedBytes);
   onTestFinished(() => {
-    budget.used -= occupiedBytes;
+    budget.add(undefined, -occupiedBytes);
   });
   const response = http.request('/nodes/stalled');
   await until(() => budget.queuedCount > 0, 'the response waits');

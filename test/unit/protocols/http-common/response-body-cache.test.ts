@@ -71,7 +71,7 @@ test.each([1, 2])(
 
 test('a request is served although it joined the encoding of a client over its share', async () => {
   const [list, budget] = [{}, new SharedBudget(2 ** 20)];
-  budget.usageByKey.add('heavy', budget.share);
+  budget.add('heavy', 0.8 * budget.limit);
   const encode = async (lease: ResponseLease) => {
     lease.reserve(100_000);
     return ResponseBody.from('x');

@@ -29,9 +29,7 @@ test('any use stays within the budget, and closing all leases frees all of it', 
       expect(budget.used).toBeLessThan(budget.limit);
     }
     for (const lease of leases) lease.close();
-    expect([budget.used, budget.usageByKey.get('0'), budget.usageByKey.get('1')]).toEqual([
-      0, 0, 0,
-    ]);
+    expect([budget.used, budget.getUsedBy('0'), budget.getUsedBy('1')]).toEqual([0, 0, 0]);
   });
   await fc.assert(property);
 });
