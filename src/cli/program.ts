@@ -75,7 +75,7 @@ const COMMAND_GROUPS: Readonly<
     sessions: async () => (await import('./commands/sessions.js')).addSessions,
     quota: async () => (await import('./commands/quota.js')).addStorageQuota,
     namespaces: async () => (await import('./commands/namespaces.js')).addNamespaces,
-    access: async () => (await import('./commands/access.js')).addAccess,
+    access: async () => (await import('./commands/access/command.js')).addAccess,
     contexts: async () => addContexts,
     login: async () => (await import('./commands/login/command.js')).addLogin,
     logout: async () => (await import('./commands/login/command.js')).addLogout,

@@ -3,7 +3,7 @@
  * keys, along with the error that the member saw.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { checkIssuerKeys } from '../../../../src/cli/commands/access.js';
+import { checkIssuerKeys } from '../../../../src/cli/commands/access/issuer.js';
 import { redact } from '../../../support/assertions/redact.js';
 import { connect } from '../../../support/client/connect.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';

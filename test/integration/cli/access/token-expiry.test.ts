@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { createToken } from '../../../../src/cli/commands/access.js';
+import { createToken } from '../../../../src/cli/commands/access/token.js';
 import { runAllChecks } from '../../../../src/cli/commands/doctor/report.js';
 import { runStatus } from '../../../../src/cli/commands/status/command.js';
 import { describeWhy, fetchInstanceDetails } from '../../../../src/cli/commands/why.js';

@@ -3,7 +3,9 @@
  * with an access rule change that seems harmless.
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { revokeRoles, revokeToken, runMode } from '../../../../src/cli/commands/access.js';
+import { revokeRoles } from '../../../../src/cli/commands/access/binding.js';
+import { runMode } from '../../../../src/cli/commands/access/mode.js';
+import { revokeToken } from '../../../../src/cli/commands/access/token.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { startTestCluster } from '../../../support/clusters/in-process.js';
 

@@ -3,13 +3,9 @@
  * mistyped name gets a suggestion.
  */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import {
-  createToken,
-  grantRoles,
-  hasToken,
-  listRules,
-  revokeToken,
-} from '../../../../src/cli/commands/access.js';
+import { grantRoles } from '../../../../src/cli/commands/access/binding.js';
+import { listRules } from '../../../../src/cli/commands/access/list.js';
+import { createToken, hasToken, revokeToken } from '../../../../src/cli/commands/access/token.js';
 import { CAUSES } from '../../../../src/cli/errors.js';
 import { takeFirst } from '../../../../src/cli/paginated-listing.js';
 import { createProgram } from '../../../../src/cli/program.js';
