@@ -65,7 +65,7 @@ export function addMirror(program: Command): void {
       const source = await createSource();
       if (flags.dryRun)
         return (await import('./dry-run.js')).printDryRun(source, flags.as, flags.output);
-      const { runMirror } = await import('./reconciler.js');
+      const { runMirror } = await import('./run.js');
       await withClient(command, async (client) => {
         // Exit without closing the client. Closing would deregister the mirrored instances, which
         // the next mirror process should take over.

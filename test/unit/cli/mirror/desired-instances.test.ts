@@ -3,7 +3,7 @@
  * at once, unless the registry itself appears to have lost track of its instances.
  */
 import { expect, test } from 'vitest';
-import { DesiredInstances } from '../../../../src/cli/commands/mirror/reconciler.js';
+import { DesiredInstances } from '../../../../src/cli/commands/mirror/desired-instances.js';
 import { applySpecDefaults } from '../../../../src/common/catalog/registration-spec.js';
 import { MIRROR_MASS_LOSS_GRACE_MS } from '../../../../src/common/model/client-limits.js';
 
