@@ -1,34 +1,36 @@
 /**
- * Accounts for the memory of unfinished responses in the process's send buffer budget: while they
- * are read, encoded, queued and written. A body that several requests share counts once, for the
- * client that requested it first.
+ * Charges the memory of one unfinished response to the process's send buffer budget. A body that
+ * several requests share counts once, for the client that requested it first.
+ *
+ * A response takes these steps in order, and omits those that it does not need:
+ * 1. `reserve` charges the memory for reading and encoding, as it grows.
+ * 2. `hold` or `holdAdmitted` replaces that reservation with the finished body.
+ * 3. `admitWriter` admits a body that needs several writes.
+ * 4. `beginWrite` and `endWrite` enclose each write.
+ * 5. `close` releases everything. The owner must call it, and may do so at any step.
+ *
+ * `reserve`, `hold` and `admitWriter` first evict stalled clients if the budget is full, and then
+ * throw OVERLOADED. Inside `retryWhileFull`, the request waits for capacity instead.
  */
 import type { SharedBudget } from '../../common/admission/fair-share.js';
 import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Time } from '../../common/lib/environment.js';
 import { overloadedError, RollcallError } from '../../common/model/errors.js';
-import {
-  FAIR_SHARE_FACTOR,
-  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
-  HTTP_STALL_TIMEOUT_MS,
-} from '../../common/model/limits.js';
-import { HTTP_SMALL_RESPONSE_BYTES_MAX, HTTP_WRITE_STALL_MS } from './limits.js';
+import { FAIR_SHARE_FACTOR, HTTP_STALL_TIMEOUT_MS } from '../../common/model/limits.js';
+import { HTTP_SMALL_RESPONSE_BYTES_MAX } from './limits.js';
 import { RetryQueue } from './retry-queue.js';
+import { WaitingWriters } from './waiting-writers.js';
 
 interface Body {
   readonly storedBytes: number;
 }
 
-const getLedger = memoizeWeak((_: SharedBudget) => ({
-  /** The responses that wait for their clients to read, with the longest wait first. */
-  writers: new Map<ResponseLease, { readonly sinceMs: number; disconnect(): void }>(),
-  retries: new RetryQueue(),
-}));
+const getWriters = memoizeWeak((_: SharedBudget) => new WaitingWriters());
+const getRetries = memoizeWeak((budget: SharedBudget) => new RetryQueue(budget));
 
 /** For each error of a full send buffer, the bytes that its response needed. */
 const requiredBytesByError = new WeakMap<object, number>();
 
-/** One request's use of the budget. Its owner must close it when the response ends. */
 export class ResponseLease {
   readonly quotaKey: string;
   readonly #budget: SharedBudget;
@@ -81,14 +83,12 @@ export class ResponseLease {
         if (requiredBytes === undefined || isOver()) throw error;
         if (this.#body === undefined) this.clear();
         const isReady = () => isOver() || this.#evictFor(requiredBytes);
-        this.#budget.addQueued(1);
         const retry = async () => {
-          this.#budget.addQueued(-1);
           this.throwIfAbandoned();
           if (isOver()) throw error;
           return attempt();
         };
-        run = () => getLedger(this.#budget).retries.add(isReady, retry, this.#clock);
+        run = () => getRetries(this.#budget).add(isReady, retry, this.#clock);
       }
     }
   }
@@ -130,10 +130,8 @@ export class ResponseLease {
     if (!this.#evictFor(0)) throw this.#createError(0);
   }
 
-  /** The size of the next write that needs a copy. Large writes are cheaper, unless many wait. */
   get copyBytesMax(): number {
-    const bytes = HTTP_IMMEDIATE_RESPONSE_BYTES_MAX / (getLedger(this.#budget).writers.size + 1);
-    return Math.max(Math.floor(bytes), HTTP_SMALL_RESPONSE_BYTES_MAX);
+    return getWriters(this.#budget).copyBytesMax;
   }
 
   /**
@@ -144,13 +142,13 @@ export class ResponseLease {
     if (this.#isClosed) return;
     this.#copiedBytes += copiedBytes;
     this.#budget.add(this.quotaKey, copiedBytes);
-    getLedger(this.#budget).writers.set(this, { sinceMs: this.#clock.nowMs(), disconnect });
+    getWriters(this.#budget).add(this, this.#clock.nowMs(), disconnect);
   }
 
   endWrite(): void {
     this.#budget.add(this.quotaKey, -this.#copiedBytes);
     this.#copiedBytes = 0;
-    getLedger(this.#budget).writers.delete(this);
+    getWriters(this.#budget).delete(this);
   }
 
   /** Releases the reserved memory and the body. */
@@ -181,12 +179,7 @@ export class ResponseLease {
       bytes === 0
         ? budget.share > 0
         : budget.getUsedBy(this.quotaKey) + bytes <= budget.share - bytes * FAIR_SHARE_FACTOR;
-    for (const [lease, { sinceMs, disconnect }] of getLedger(this.#budget).writers) {
-      if (hasCapacity() || this.#clock.nowMs() - sinceMs < HTTP_WRITE_STALL_MS) break;
-      lease.close();
-      disconnect();
-    }
-    return hasCapacity();
+    return getWriters(budget).evictUntil(hasCapacity, this.#clock.nowMs());
   }
 
   #createError(requiredBytes: number): RollcallError {
