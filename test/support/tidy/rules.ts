@@ -1,83 +1,89 @@
-/**
- * Repository checks that linters do not cover: file and function sizes, banned words, unused files
- * and broken links in documents.
- */
+/** The checks of sizes, words, names and documents for which Biome has no rule or a weaker one. */
 import { posix } from 'node:path';
-import { commentLinesOf, findFunctions, findImports, stripCommentsAndStrings } from './source.js';
+import {
+  type Ban,
+  findCommentLines,
+  findInCode,
+  findInLines,
+  findNodes,
+  getLineNumber,
+} from './source.js';
 
-/**
- * Maximum lines per file. Each file should cover one subject, and a longer one probably covers two.
- */
-export const FILE_LINES_MAX = 800;
-export const FUNCTION_LINES_MAX = 70;
+/** Each file should cover one subject, and a longer one probably covers two. */
+const FILE_LINES_MAX = 800;
+const FUNCTION_LINES_MAX = 70;
 
-/**
- * Checks the length of a file and of its functions. Comment lines do not count. Biome's rules
- * cannot replace this check: they count the lines of block comments, and ignore signatures, the
- * text of templates, and arrow functions whose body is an expression.
- */
-export function checkSizes(path: string, source: string): string[] {
-  const isComment = commentLinesOf(source);
-  const countLines = (start: number, end: number) =>
-    isComment.slice(start, end).filter((comment) => !comment).length;
-  const lines = countLines(0, -1);
-  const tooLong =
-    lines > FILE_LINES_MAX ? [`${path}: ${lines} lines, ${FILE_LINES_MAX} allowed`] : [];
-  const functions = findFunctions(source)
-    .map((span) => ({ ...span, length: countLines(span.line - 1, span.line - 1 + span.length) }))
-    .filter(({ length }) => length > FUNCTION_LINES_MAX)
-    .map(({ line, length, text }) => `${path}:${line}: ${length} lines in one function: ${text}`);
-  return [...tooLong, ...functions];
+const countCodeLines = (isComment: readonly boolean[]) => isComment.filter((it) => !it).length;
+
+/** Checks the length of a file, without comment lines. */
+export function checkFileSize(path: string, source: string): string[] {
+  if (source.split('\n').length <= FILE_LINES_MAX) return [];
+  const lines = countCodeLines(findCommentLines(path, source).slice(0, -1));
+  return lines > FILE_LINES_MAX ? [`${path}: ${lines} lines, ${FILE_LINES_MAX} allowed`] : [];
 }
 
-interface Ban {
-  readonly pattern: RegExp;
-  readonly alternative: string;
+const FUNCTION_TYPES = ['FunctionDeclaration', 'FunctionExpression', 'ArrowFunctionExpression'];
+
+/**
+ * Checks the length of each function, without comment lines. Biome's size rules count line comments,
+ * and miss a component whose body is one JSX expression.
+ */
+export function checkFunctionSizes(path: string, source: string): string[] {
+  return findNodes(path, source, ...FUNCTION_TYPES).flatMap(({ start, end }) => {
+    const { length } = source.slice(start, end).split('\n');
+    if (length <= FUNCTION_LINES_MAX) return [];
+    const line = getLineNumber(source, start);
+    const lines = countCodeLines(findCommentLines(path, source).splice(line - 1, length));
+    return lines > FUNCTION_LINES_MAX ? [`${path}:${line}: ${lines} lines in one function`] : [];
+  });
 }
 
 /** Identifiers that are banned in code. Comments and strings are exempt. */
 const BANNED_NAMES: readonly Ban[] = [
-  { pattern: /\b[zZ]node\w*\b|\bzNode\w*\b/, alternative: 'node' },
-  { pattern: /\bmaybeApplied\b/, alternative: 'outcome' },
-  { pattern: /\b(master|slave)\b/i, alternative: 'leader and follower' },
-  { pattern: /\b(whitelist|blacklist)\b/i, alternative: 'allowed and denied' },
+  [/\b[zZ]node\w*\b|\bzNode\w*\b/, 'use node'],
+  [/\bmaybeApplied\b/, 'use outcome'],
+  [/\b(master|slave)\b/i, 'use leader and follower'],
+  [/\b(whitelist|blacklist)\b/i, 'use allowed and denied'],
 ];
 
-/**
- * Text that is banned everywhere, including comments: task markers, machine-specific paths and
- * suppressed checks.
- */
+/** Text that is banned in comments and strings too. */
 const BANNED_TEXT: readonly Ban[] = [
-  { pattern: /\b(TODO|FIXME|XXX|HACK)\b/, alternative: 'a real fix, or a note in docs' },
-  {
-    pattern: /(^|[\s'"`(])\/(work|home|Users)\//,
-    alternative: 'a path relative to the repository',
-  },
-  { pattern: /@ts-(ignore|nocheck)|eslint-disable/, alternative: 'a correct type' },
-];
-
-const BANNED_IN_SRC: readonly Ban[] = [
-  {
-    pattern: /\bdebugger\b|\bconsole\.\w+/,
-    alternative: 'the logger, or the output of the command',
-  },
+  [/\b(TODO|FIXME|XXX|HACK)\b/, 'fix it, or describe the limit in docs'],
+  [/(^|[\s'"`(])\/(work|home|Users)\//, 'use a path relative to the repository'],
+  [/@ts-(ignore|nocheck)|eslint-disable/, 'use a correct type'],
 ];
 
 export function checkBannedWords(path: string, source: string): string[] {
-  const names = path.startsWith('src/') ? [...BANNED_NAMES, ...BANNED_IN_SRC] : BANNED_NAMES;
   return [
-    ...findBannedUses(path, stripCommentsAndStrings(source), names),
-    ...findBannedUses(path, source, BANNED_TEXT),
+    ...findInCode(path, source, BANNED_NAMES),
+    ...findInLines(path, source.split('\n'), BANNED_TEXT),
   ];
 }
 
-function findBannedUses(path: string, text: string, bans: readonly Ban[]): string[] {
-  return text.split('\n').flatMap((line, i) =>
-    bans.flatMap(({ pattern, alternative }) => {
-      const match = pattern.exec(line);
-      return match ? [`${path}:${i + 1}: "${match[0].trim()}": use ${alternative}`] : [];
-    }),
-  );
+/**
+ * Files that may compare an instance state with UP: the routing rule itself, and code that only
+ * reports a state.
+ */
+const MAY_COMPARE_UP = [
+  'common/model/instance.ts',
+  'common/catalog/routing.ts',
+  'common/model/instance-status.ts',
+  'common/codec/instance.ts',
+  'client/registration/desired-state.ts',
+  'client/registration/registration-manager.ts',
+  'common/health/local/check-monitor.ts',
+  'client/registration/periodic-checks.ts',
+  'cli/commands/mirror/kubernetes-source.ts',
+  'cli/instance-event-format.ts',
+  'protocols/eureka/status.ts',
+];
+
+/**
+ * Reports ad hoc comparisons with UP, which would overlook suspects, weights and traffic splits.
+ */
+export function checkStateComparisons(path: string, source: string): string[] {
+  if (MAY_COMPARE_UP.includes(path.slice('src/'.length)) || !/[=!]== 'UP'/.test(source)) return [];
+  return [`${path}: compares a state with UP; use isHealthy or catalog/routing.ts`];
 }
 
 const VAGUE_FILE = /(^|\/)(utils?|helpers?|common|misc|shared|manager)\.\w+$/;
@@ -103,58 +109,16 @@ const FOCUSED = /\b(?:it|test|describe|suite)(?:\.\w+)*\.(only|skip|todo|fails|s
  * `skip.each`.
  */
 export function checkFocusedTests(path: string, source: string): string[] {
-  return stripCommentsAndStrings(source)
-    .split('\n')
-    .flatMap((line, i) => {
-      const match = FOCUSED.exec(line);
-      return match ? [`${path}:${i + 1}: ${match[0]}`] : [];
-    });
+  return findInCode(path, source, [[FOCUSED, 'every test must run']]);
 }
 
-const END_OF_SPREAD = /^( as const\))?\s*[,)\]}]/;
-
-/** Finds spreads of array and object literals, such as `...{ a, b }`, which only hide lines. */
-export function literalSpreadProblems(path: string, source: string): string[] {
-  const code = stripCommentsAndStrings(source);
-  return [...code.matchAll(/\.\.\.\(?(?=[[{])/g)]
-    .filter((match) => END_OF_SPREAD.test(code.slice(endOfLiteral(code, match.index))))
-    .map(({ index }) => code.slice(0, index).split('\n').length)
-    .map((line) => `${path}:${line}: spreads a literal; write its elements in place`);
-}
-
-/** Returns the position after the bracket that closes the first one from `start` on. */
-function endOfLiteral(code: string, start: number): number {
-  let depth = 0;
-  for (let i = start; i < code.length; i++) {
-    if ('[{'.includes(code[i]!)) depth++;
-    else if (']}'.includes(code[i]!) && --depth === 0) return i + 1;
-  }
-  return code.length;
-}
-
-/** Reports files that no entry point imports, directly or indirectly. */
-export function findUnusedFiles(
-  files: ReadonlyMap<string, string>,
-  entries: readonly string[],
-): string[] {
-  const reached = new Set<string>();
-  const pending = entries.filter((path) => files.has(path));
-  for (let path = pending.pop(); path !== undefined; path = pending.pop()) {
-    if (reached.has(path)) continue;
-    reached.add(path);
-    for (const { specifier } of findImports(files.get(path)!)) {
-      const target = resolveImport(files, path, specifier);
-      if (target !== undefined) pending.push(target);
-    }
-  }
-  return [...files.keys()].filter((path) => !reached.has(path)).map((path) => `${path}: unused`);
-}
-
-export function resolveImport(files: ReadonlyMap<string, string>, from: string, specifier: string) {
-  if (!specifier.startsWith('.')) return undefined;
-  const target = posix.join(posix.dirname(from), specifier);
-  const sources = ['.ts', '.tsx', '.js'].map((extension) => target.replace(/\.js$/, extension));
-  return [...sources, target].find((path) => files.has(path));
+/** Reports spreads of array and object literals, such as `...{ a, b }`, which only hide lines. */
+export function checkLiteralSpreads(path: string, source: string): string[] {
+  if (!/\.\.\.\(?[[{]/.test(source)) return [];
+  return findNodes(path, source, 'SpreadElement')
+    .map(({ argument }) => (argument.type === 'TSAsExpression' ? argument.expression : argument))
+    .filter(({ type }) => type === 'ArrayExpression' || type === 'ObjectExpression')
+    .map(({ start }) => `${path}:${getLineNumber(source, start)}: write the elements in place`);
 }
 
 /**

@@ -1,172 +1,78 @@
-/**
- * A minimal source scanner for the repository checks. It strips comments and strings, finds
- * imports, and finds functions by their indentation, which the formatter guarantees.
- */
+/** Reads source files for the convention checks, with the parser that rolldown exports. */
+import { type ESTree, parseSync, Visitor } from 'rolldown/utils';
 
-/** Matches the tokens after which a slash starts a regular expression rather than a division. */
-const BEFORE_REGEX = /(^|[(,=:[!&|?{};+*%<>~^-]|\b(return|typeof|case|in|of|do|else))\s*$/;
+function parse(path: string, source: string) {
+  const result = parseSync(path, source, { preserveParens: false });
+  if (result.errors.length > 0) throw new Error(`${path}: ${result.errors[0]!.message}`);
+  return result;
+}
 
-/**
- * Replaces comments, strings and regular expressions with spaces, preserving line and column
- * positions.
- */
-export function stripCommentsAndStrings(source: string): string {
-  return maskText(source, ' ');
+/** Returns the nodes of the given types. This costs far more than reading comments or imports. */
+export function findNodes(path: string, source: string, ...types: string[]) {
+  const nodes = [];
+  const visitor = Object.fromEntries(types.map((type) => [type, (node) => nodes.push(node)]));
+  new Visitor(visitor).visit(parse(path, source).program);
+  return nodes;
+}
+
+export function getLineNumber(source: string, offset: number): number {
+  return source.slice(0, offset).split('\n').length;
+}
+
+/** Returns the lines of the source, with spaces in place of the spans. */
+function blankSpans(source: string, spans: readonly ESTree.Span[]): string[] {
+  const characters = source.split('');
+  for (const { start, end } of spans)
+    for (let i = start; i < end; i++) if (source[i] !== '\n') characters[i] = ' ';
+  return characters.join('').split('\n');
 }
 
 /** Returns, for each line, whether it holds a comment and nothing else. */
-export function commentLinesOf(source: string): boolean[] {
+export function findCommentLines(path: string, source: string): boolean[] {
   const lines = source.split('\n');
-  return maskText(source, '"')
-    .split('\n')
-    .map((line, i) => /^\s*(\{\s+\})?\s*$/.test(line) && line !== lines[i]);
+  return blankSpans(source, parse(path, source).comments).map(
+    (line, i) => line !== lines[i] && /^\s*(\{\s+\})?\s*$/.test(line),
+  );
 }
 
-/** Replaces comments with blanks, and strings, templates and regular expressions with `filler`. */
-function maskText(source: string, filler: string): string {
-  let code = '';
-  let i = 0;
-  for (const { index } of source.matchAll(/['"`/]/g)) {
-    if (index < i) continue;
-    code += source.slice(i, index);
-    i = index;
-    const end = findNonCodeEnd(source, i, code);
-    if (end === undefined) code += source[i++];
-    else {
-      const text = source.slice(i, end);
-      const mask = /^\/[/*]/.test(text) ? ' ' : filler;
-      code += text.replace(/[^\n]+/g, ({ length }) => mask.repeat(length));
-      i = end;
-    }
-  }
-  return code + source.slice(i);
+export type Ban = readonly [pattern: RegExp, hint: string];
+
+/** Reports each line that matches a ban. */
+export function findInLines(path: string, lines: readonly string[], bans: readonly Ban[]) {
+  return lines.flatMap((line, i) =>
+    bans.flatMap(([pattern, hint]) => {
+      const match = pattern.exec(line);
+      return match ? [`${path}:${i + 1}: "${match[0].trim()}": ${hint}`] : [];
+    }),
+  );
 }
 
-/**
- * Returns the end of the comment, string, template or regular expression that starts at `i`, or
- * undefined if none does.
- */
-function findNonCodeEnd(source: string, i: number, before: string): number | undefined {
-  const nextTwoChars = source.slice(i, i + 2);
-  if (nextTwoChars === '//') return indexAfter(source, '\n', i) - 1;
-  if (nextTwoChars === '/*') return indexAfter(source, '*/', i + 2);
-  const char = source[i]!;
-  if (char === "'" || char === '"' || char === '`') return findQuotedEnd(source, i, char);
-  if (char === '/' && !isJsxSlash(source, i) && BEFORE_REGEX.test(before.slice(-20)))
-    return findRegexEnd(source, i);
-  return undefined;
-}
-
-/** Returns true if the slash belongs to a JSX tag, as in `</b>` or `<b />`. */
-function isJsxSlash(source: string, slash: number): boolean {
-  return source[slash - 1] === '<' || source[slash + 1] === '>';
-}
-
-function indexAfter(source: string, delimiter: string, from: number): number {
-  const index = source.indexOf(delimiter, from);
-  return index === -1 ? source.length + 1 : index + delimiter.length;
-}
-
-/**
- * Returns the end of a string or template literal. A template includes its embedded expressions and
- * nested templates.
- */
-function findQuotedEnd(source: string, start: number, quote: string): number {
-  let i = start + 1;
-  while (i < source.length && source[i] !== quote) {
-    if (source[i] === '\\') i += 2;
-    else if (quote === '`' && source.startsWith('${', i)) i = findExpressionEnd(source, i + 2);
-    else i++;
-  }
-  return i + 1;
-}
-
-function findExpressionEnd(source: string, start: number): number {
-  let depth = 1;
-  let i = start;
-  while (i < source.length && depth > 0) {
-    const char = source[i]!;
-    if (char === '`' || char === "'" || char === '"') i = findQuotedEnd(source, i, char);
-    else {
-      if (char === '{') depth++;
-      if (char === '}') depth--;
-      i++;
-    }
-  }
-  return i;
-}
-
-function findRegexEnd(source: string, start: number): number | undefined {
-  let inClass = false;
-  for (let i = start + 1; i < source.length && source[i] !== '\n'; i++) {
-    const char = source[i];
-    if (char === '\\') i++;
-    else if (char === '[') inClass = true;
-    else if (char === ']') inClass = false;
-    else if (char === '/' && !inClass) return i + 1;
-  }
-  return undefined;
+/** Like `findInLines`, but ignores comments, strings and regular expressions. */
+export function findInCode(path: string, source: string, bans: readonly Ban[]): string[] {
+  if (findInLines(path, source.split('\n'), bans).length === 0) return [];
+  const texts = findNodes(path, source, 'Literal', 'TemplateElement', 'JSXText').filter(
+    ({ value }) => typeof value !== 'number',
+  );
+  return findInLines(path, blankSpans(source, [...texts, ...parse(path, source).comments]), bans);
 }
 
 export interface Import {
   readonly specifier: string;
-  readonly typeOnly: boolean;
+  readonly isType: boolean;
 }
 
-const IMPORT =
-  /(?:^|\n)\s*(?:import|export)\s+(?:(type)\s)?(?:[\w$*{}\s,]+?\sfrom\s*)?['"]([^'"]+)['"]/g;
-const DYNAMIC_IMPORT = /\bimport\(\s*['"]([^'"]+)['"]/g;
-
-export function findImports(source: string): Import[] {
-  const staticImports = [...source.matchAll(IMPORT)].map(([, type, specifier]) => ({
-    specifier: specifier!,
-    typeOnly: type === 'type',
-  }));
-  const dynamic = [...source.matchAll(DYNAMIC_IMPORT)].map(([, specifier]) => ({
-    specifier: specifier!,
-    typeOnly: false,
-  }));
-  return [...staticImports, ...dynamic];
-}
-
-export interface FunctionSpan {
-  readonly line: number;
-  readonly length: number;
-  readonly text: string;
-}
-
-const FUNCTION_KEYWORD = /\bfunction\b.*[{(]$|=>\s*[{(]$/;
-const METHOD =
-  /^\s+(?:(?:static|async|get|set|override|private|protected|public|readonly)\s+)*\*?[#\w$]+(?:<.*>)?\(.*[{(]$/;
-const NOT_A_FUNCTION = /^\s*(?:\}\s*)?(?:if|else|for|while|switch|catch|do|with|return|await)\b/;
-
-/** Finds multi-line functions, each spanning from its first line to its closing brace. */
-export function findFunctions(source: string): FunctionSpan[] {
-  const lines = stripCommentsAndStrings(source).split('\n');
-  const sourceLines = source.split('\n');
-  return lines.flatMap((line, i) => {
-    const text = line.trimEnd();
-    if (NOT_A_FUNCTION.test(text) || !(FUNCTION_KEYWORD.test(text) || METHOD.test(text))) return [];
-    const end = findClosingLine(lines, i);
-    return [{ line: i + 1, length: end - i + 1, text: sourceLines[i]!.trim() }];
+/** Returns the imports and re-exports, including `import()` of a literal path. */
+export function findImports(path: string, source: string): Import[] {
+  const { staticImports, staticExports } = parse(path, source).module;
+  const declarations = [...staticImports, ...staticExports].flatMap((declaration) => {
+    const specifier = (declaration.moduleRequest ?? declaration.entries[0]?.moduleRequest)?.value;
+    // The compiler keeps `import { type A }`, which therefore loads the module.
+    const isType = /^\w+ type /.test(source.slice(declaration.start, declaration.end));
+    return specifier === undefined ? [] : [{ specifier, isType }];
   });
-}
-
-/**
- * Returns the first later line that is indented no deeper than `start` and does not open another
- * block.
- */
-function findClosingLine(lines: readonly string[], start: number): number {
-  const depth = getIndentation(lines[start]!);
-  for (let i = start + 1; i < lines.length; i++) {
-    const line = lines[i]!;
-    if (line.trim() === '' || getIndentation(line) > depth) continue;
-    if (/[{(]\s*$/.test(line) && /^\s*[)}\]]/.test(line)) continue;
-    return i;
-  }
-  return lines.length - 1;
-}
-
-function getIndentation(line: string): number {
-  return line.length - line.trimStart().length;
+  if (!source.includes('import(')) return declarations;
+  const calls = findNodes(path, source, 'ImportExpression', 'TSImportType')
+    .filter((node) => node.source.type === 'Literal')
+    .map((node) => ({ specifier: node.source.value, isType: node.type === 'TSImportType' }));
+  return [...declarations, ...calls];
 }

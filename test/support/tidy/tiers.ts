@@ -1,13 +1,15 @@
 /** The static rules of the test tiers. test/support/runner/tier-setup.ts enforces the others at run time. */
 import { FOLDERS } from '../../tiers.mjs';
-import { stripCommentsAndStrings } from './source.js';
+import { type Ban, findInCode } from './source.js';
 
-const REAL_TIME_PATTERNS: readonly (readonly [pattern: RegExp, instead: string])[] = [
+const REAL_TIME_PATTERNS: readonly Ban[] = [
   [/(?<![.\w])(sleep|setTimeout|setInterval)\(/, 'wait for an event, or advance a virtual clock'],
   [/\bperformance\.now\b|\bhrtime\b|\bDate\.now\(\) - [a-z]/, 'measure time in a benchmark'],
   [/\bMath\.random\b/, 'use a seeded generator'],
   [/^ *}, [\d_]{4,}\);|[{,] timeout: [\d_]{4,} }/, 'use the default deadline, which is generous'],
 ];
+
+const UNEXPLAINED_SKIP: Ban = [/\.skip\(\)/, 'name the missing tool as the reason'];
 
 /** Returns the tier rule violations of one file under test/. */
 export function checkTierRules(path: string, source: string): string[] {
@@ -22,15 +24,8 @@ function checkFolderRules(path: string, source: string): string[] {
       ? [`${path}: is in no tier; move it to one of ${tierNames}`]
       : [];
   }
-  const code = stripCommentsAndStrings(source);
-  if (/\.skip\(\)/.test(code)) return [`${path}: skips without a reason; name the missing tool`];
-  if (FOLDERS[folder].realTime) return [];
-  return code.split('\n').flatMap((line, i) =>
-    REAL_TIME_PATTERNS.flatMap(([pattern, hint]) => {
-      const matchedText = pattern.exec(line)?.[0].trim();
-      return matchedText === undefined ? [] : [`${path}:${i + 1}: "${matchedText}": ${hint}`];
-    }),
-  );
+  const realTimeBans = FOLDERS[folder].realTime ? [] : REAL_TIME_PATTERNS;
+  return findInCode(path, source, [UNEXPLAINED_SKIP, ...realTimeBans]);
 }
 
 const SDK_IMPORT =
