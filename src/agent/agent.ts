@@ -32,7 +32,7 @@ import { type Registry, startRegistry } from './registry/registry.js';
 import type { ServiceDefinition } from './registry/service-definition.js';
 import { openTokenFile } from './token-file.js';
 
-export const AGENT_LISTENERS = ['proxy', 'consul', 'dns', 'xds', 'http'] as const;
+const AGENT_LISTENERS = ['proxy', 'consul', 'dns', 'xds', 'http'] as const;
 export type AgentListenerName = (typeof AGENT_LISTENERS)[number];
 
 export interface AgentOptions {

@@ -62,7 +62,7 @@ export async function isRegistered(
  * Returns the IDs of instances that departed recently or have an operator override. These instances
  * may register again.
  */
-export async function listRememberedIds(client: Client, service: string): Promise<string[]> {
+async function listRememberedIds(client: Client, service: string): Promise<string[]> {
   const [departures, overrides] = await Promise.all([
     client.admin.departures(service),
     client.admin.overrides({ service }),

@@ -27,7 +27,7 @@ export interface Route {
 
 const DEFAULT_ROUTE: Route = { page: 'overview', names: [], query: {} };
 
-export function parseRoute(text: string): Route {
+function parseRoute(text: string): Route {
   const [path = '', query = ''] = text.split(/\?(.*)/s);
   const [page, ...names] = path.split('/').map(decodeSegment);
   const knownPage = PAGES.find((name) => name === page);

@@ -336,7 +336,7 @@ async function reportLockHolder(
  * Returns the description that the lock's holder stored in its node, or undefined if the lock is
  * free. Rejects if the cluster does not respond.
  */
-export async function getLockHolder(
+async function getLockHolder(
   client: Client,
   path: string,
   options?: CallOptions,

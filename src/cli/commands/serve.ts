@@ -35,7 +35,7 @@ export function addServe(program: Command): void {
  * Adds the member's configuration flags. They have no defaults here, so that an unset flag does not
  * override the environment or the configuration file.
  */
-export function addMemberFlags(command: Command): Command {
+function addMemberFlags(command: Command): Command {
   command
     .option('--config <file>', 'YAML file with settings named like these flags (ROLLCALL_CONFIG)')
     .option(

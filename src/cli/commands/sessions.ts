@@ -143,11 +143,11 @@ async function findOwnerSessions(client: Client, service: string): Promise<Set<n
   return owners;
 }
 
-export function formatSessionState({ detached }: SessionSummary): string {
+function formatSessionState({ detached }: SessionSummary): string {
   return detached ? DETACHED : 'attached';
 }
 
-export function formatGrace({ graceMs }: SessionSummary): string {
+function formatGrace({ graceMs }: SessionSummary): string {
   return graceMs === 0 ? 'none' : describeDuration(graceMs);
 }
 

@@ -43,7 +43,7 @@ export function getLocalQueue(session: Session, config: QueueConfig, time: Time)
   return queue;
 }
 
-export class LocalQueue {
+class LocalQueue {
   readonly #session: Session;
   readonly #config: QueueConfig;
   readonly #time: Time;

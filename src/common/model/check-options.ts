@@ -97,10 +97,11 @@ export function check(option: string, isValid: boolean, expected: string): asser
   if (!isValid) throw invalidArgument(`option ${option} must be ${expected}`);
 }
 
-/** Throws INVALID_ARGUMENT unless the value is undefined or an integer from `min` to `max`. */
-export function checkInteger(option: string, value?: number, min = 0, max = 2 ** 31 - 1): void {
-  const isValid = value === undefined || (Number.isInteger(value) && value >= min && value <= max);
-  check(option, isValid, `an integer from ${min} to ${max}`);
+/** Throws INVALID_ARGUMENT unless the value is undefined or an integer from 0 to 2^31 - 1. */
+export function checkInteger(option: string, value?: number): void {
+  const max = 2 ** 31 - 1;
+  const isValid = value === undefined || (Number.isInteger(value) && value >= 0 && value <= max);
+  check(option, isValid, `an integer from 0 to ${max}`);
 }
 
 type ListeningServer = { address(): { address: string; port: number } | string | null };

@@ -171,8 +171,8 @@ export function isRollcallError<C extends ErrorCode>(
   return code === undefined || (error as RollcallError).code === code;
 }
 
-export function invalidArgument(message: string, cause?: unknown): RollcallError {
-  return new RollcallError('INVALID_ARGUMENT', message, { cause });
+export function invalidArgument(message: string): RollcallError {
+  return new RollcallError('INVALID_ARGUMENT', message);
 }
 
 /**

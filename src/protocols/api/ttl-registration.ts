@@ -512,7 +512,7 @@ async function readRegistration(
 }
 
 /** Returns whether `spec` equals the stored instance data, ignoring the registration time. */
-export function matchesStoredSpec(
+function matchesStoredSpec(
   spec: InstanceSpec,
   {
     instance,

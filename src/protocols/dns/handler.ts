@@ -21,7 +21,7 @@ import type { Reply } from './wire/record-encoder.js';
 import { writeErrorResponse, writeResponse } from './wire/response-writer.js';
 import { Zone } from './zone.js';
 
-export const DEFAULT_ZONE = 'rollcall.internal';
+const DEFAULT_ZONE = 'rollcall.internal';
 const DEFAULT_TTL_MS = 1_000;
 
 interface DnsHandlerOptions

@@ -49,7 +49,7 @@ export interface Endpoint {
 /** An endpoint with the host that its instance named, which is empty if it named none. */
 type NamedEndpoint = Endpoint & { readonly host?: string | undefined };
 
-export const UNKNOWN_ENDPOINT: Endpoint = { address: '', port: 0 };
+const UNKNOWN_ENDPOINT: Endpoint = { address: '', port: 0 };
 
 class DepartureRecord extends PlainRow {
   readonly details: DepartureDetails;

@@ -174,7 +174,7 @@ export function addressKey(
  * Returns an address in a form that is bounded and that a checkpoint preserves. Data that a client
  * wrote directly can have any string as its address.
  */
-export function toStoredAddress(address: string): string {
+function toStoredAddress(address: string): string {
   return address.slice(0, STORED_ADDRESS_LENGTH_MAX).toWellFormed();
 }
 

@@ -95,7 +95,7 @@ interface PathHistory {
   bytes: number;
 }
 
-export class ValueHistoryRecord extends TrackedRow implements RowOwner {
+class ValueHistoryRecord extends TrackedRow implements RowOwner {
   readonly pathHistory: PathHistory;
   readonly revision: Revision;
   readonly ordinal: number;

@@ -20,7 +20,7 @@ import { NameList } from './name-list.js';
 import type { Toast } from './toasts.js';
 import { showToast } from './toasts.js';
 
-export const OVERRIDE_DURATIONS = [
+const OVERRIDE_DURATIONS = [
   ['1h', '1 hour'],
   ['10m', '10 minutes'],
   ['8h', '8 hours'],
@@ -44,7 +44,7 @@ export function declareActor(): { actor?: string } {
   return identity ? { actor: formatActor(identity) } : {};
 }
 
-export const instanceApiPath = (service: string, id: string, ...subPath: string[]) =>
+const instanceApiPath = (service: string, id: string, ...subPath: string[]) =>
   apiPath(['services', service, 'instances', id, ...subPath]);
 
 export function formatUntil(choice: string): string {

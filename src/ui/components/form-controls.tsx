@@ -53,19 +53,16 @@ export function Select({ label, options, value, onSelect }: SelectProps) {
 
 interface FileButtonProps {
   readonly text: string;
-  /** The label for screen readers, if the visible text is not descriptive enough. */
-  readonly ariaLabel?: string;
   readonly onFile: (file: File) => void;
 }
 
-export function FileButton({ text, ariaLabel, onFile }: FileButtonProps) {
+export function FileButton({ text, onFile }: FileButtonProps) {
   return (
     <label class="button">
       {text}
       <input
         type="file"
         class="visually-hidden"
-        aria-label={ariaLabel}
         disabled={!canAct.value}
         onChange={({ currentTarget }) => {
           const [file] = currentTarget.files ?? [];

@@ -132,7 +132,7 @@ interface KeySetDeps extends Omit<IssuerKeysDeps, 'service'> {
 }
 
 /** The keys from one source. */
-export class KeySet {
+class KeySet {
   readonly source: KeySource;
   readonly #deps: KeySetDeps;
   readonly #isInline: boolean;

@@ -28,7 +28,7 @@ export const VERBS = {
   'delete-tree': { isWrite: true, isPrefix: true, isBlind: false },
 } as const;
 
-export const NO_VALUE = new Uint8Array(0);
+const NO_VALUE = new Uint8Array(0);
 /** Stands for the index of the transaction itself, which is known only after the commit. */
 export const PENDING_INDEX = -1;
 

@@ -53,18 +53,14 @@ function toCheckFields(check: HealthCheck): object {
   };
 }
 
-/** Yields the serialized instances joined by `separator`, in chunks of a few dozen kilobytes. */
-export function* serializeInstances(
-  instances: readonly Instance[],
-  separator = ',',
-  serialize = serializeInstance,
-): Generator<string> {
+/** Yields the serialized instances joined by commas, in chunks of a few dozen kilobytes. */
+export function* serializeInstances(instances: readonly Instance[]): Generator<string> {
   for (
     let chunkStart = 0;
     chunkStart < instances.length;
     chunkStart += HTTP_INSTANCES_AT_ONCE_MAX
   ) {
     const chunk = instances.slice(chunkStart, chunkStart + HTTP_INSTANCES_AT_ONCE_MAX);
-    yield `${chunkStart === 0 ? '' : separator}${chunk.map(serialize).join(separator)}`;
+    yield `${chunkStart === 0 ? '' : ','}${chunk.map(serializeInstance).join(',')}`;
   }
 }

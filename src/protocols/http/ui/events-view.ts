@@ -107,7 +107,7 @@ async function readAuditSince(
  * Returns the time of an event's last occurrence. An event can span time: it may group instances
  * that joined or left over a minute, or repeated log lines.
  */
-export function getLastOccurrence(event: TimelineEvent): number {
+function getLastOccurrence(event: TimelineEvent): number {
   return 'until' in event ? event.until : event.time;
 }
 
