@@ -12,6 +12,9 @@ const FULL = {
   callers: [10, 300],
   waiters: [10, 100, 1000],
   serviceSizes: [50, 5000],
+  /** The sizes of the catalog in `features`. The CLI takes a value of 128 KiB at most. */
+  featureSizes: [10, 1000],
+  featureCalls: { SDK: 21, REST: 21, CLI: 3 },
   sessions: 9000,
   /** Longer than the session timeout, so that the sessions depend on their heartbeats. */
   idleSeconds: 12,
@@ -58,6 +61,8 @@ const QUICK = {
   callers: [3],
   waiters: [2],
   serviceSizes: [10],
+  featureSizes: [3],
+  featureCalls: { SDK: 1, REST: 1, CLI: 1 },
   sessions: 100,
   idleSeconds: 1,
   nodes: [2000],

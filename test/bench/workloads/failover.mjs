@@ -31,8 +31,8 @@ const WRITERS = [
 export const failover = {
   name: 'failover',
   systems: ['rollcall', 'etcd', 'zookeeper'],
-  cases: () =>
-    WRITERS.flatMap(({ suffix, systems, open }) =>
+  cases: () => [
+    ...WRITERS.flatMap(({ suffix, systems, open }) =>
       FAULTS.map((fault) => ({
         label: `${fault.label}${suffix}`,
         unit: 'ms',
@@ -42,7 +42,37 @@ export const failover = {
         run: (context) => run({ ...context, fault, open }),
       })),
     ),
+    {
+      label: 'idle leader hung',
+      unit: 'ms',
+      better: 'lower',
+      goal: '≤ 0.6 × etcd',
+      systems: ['rollcall', 'etcd'],
+      run: runIdle,
+    },
+  ],
 };
+
+/** Times the first write after a leader hangs that has had none for a minute. */
+async function runIdle({ system, settings, metered }) {
+  const writer = await system.openWriter();
+  await writer.write();
+  await sleep(settings.minuteSeconds * 1000);
+  const leader = await system.leader();
+  try {
+    return await metered(async () => {
+      system.signal(leader, 'SIGSTOP');
+      const startMs = performance.now();
+      const tryWrite = () => writer.write().then(() => true, () => false);
+      await until(tryWrite, 'a write is acknowledged');
+      const value = performance.now() - startMs;
+      await system.restart(leader);
+      return { value };
+    });
+  } finally {
+    await writer.close();
+  }
+}
 
 async function run({ system, settings, metered, progress, fault, open }) {
   const load = startWrites(await open(system), PACE_MS);

@@ -11,6 +11,7 @@ import { deploy } from './deploy.mjs';
 import { estate } from './estate.mjs';
 import { failover } from './failover.mjs';
 import { fanout } from './fanout.mjs';
+import { features } from './features.mjs';
 import { fleet } from './fleet.mjs';
 import { follow } from './follow.mjs';
 import { growth } from './growth.mjs';
@@ -36,6 +37,7 @@ export const WORKLOADS = [
   sdkClients,
   notify,
   caller,
+  features,
   lock,
   fanout,
   zkSet,

@@ -3,11 +3,11 @@
  * service among many small ones. A result is the first request to a restarted member, whose caches
  * are empty and whose code is not yet compiled. `repeatedMs` is a later one, after a change.
  */
+import { runConcurrently } from '../run-concurrently.mjs';
 import { sharedCases } from '../shared-cases.mjs';
 import { growth, measureRead, restart } from './growth.mjs';
 
 const GOAL_MS = 200;
-const CONCURRENCY = 200;
 const ZONES = ['eu-a', 'eu-b', 'eu-c', 'eu-d'];
 const INSTANCES_PER_HOST = 10;
 /** One in this many instances is drained, and another one has left. */
@@ -91,11 +91,4 @@ async function registerCatalog(client, { instances, services }) {
     await register('big', `gone-${i}`, instances + services + i);
     await client.deregister('big', `gone-${i}`);
   });
-}
-
-async function runConcurrently(count, task) {
-  for (let from = 0; from < count; from += CONCURRENCY) {
-    const length = Math.min(CONCURRENCY, count - from);
-    await Promise.all(Array.from({ length }, (_, i) => task(from + i)));
-  }
 }
