@@ -64,9 +64,9 @@ export function listMessageTypes(namespace: protobuf.NamespaceBase): protobuf.Ty
 export function toPlainMessage<Message extends object>(message: Message): Message {
   const { fieldsArray } = (message as unknown as protobuf.Message).$type;
   const values = message as Readonly<Record<string, unknown>>;
-  return Object.fromEntries(
-    fieldsArray.map(({ name }) => [name, toPlainValue(values[name])]),
-  ) as Message;
+  const plain: Record<string, unknown> = {};
+  for (const { name } of fieldsArray) plain[name] = toPlainValue(values[name]);
+  return plain as Message;
 }
 
 function toPlainValue(value: unknown): unknown {

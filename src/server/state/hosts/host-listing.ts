@@ -18,7 +18,7 @@ import { comparePaths } from '../../../common/model/path.js';
 import { toTreeNode } from '../instance-nodes.js';
 import type { NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
-import { findHostRow, listReachedInstances } from './host-resolution.js';
+import { findHostRow, listReachedInstances, listRelatedInstances } from './host-resolution.js';
 import { isAgentUp } from './host-table.js';
 
 /** The key of the last host on a page, and the client's path of its last instance there, if any. */
@@ -125,11 +125,12 @@ function* readInstances(
   const cursor = after === '' ? undefined : qualifyPath(root, after);
   const isCandidate = (path: string) =>
     (cursor === undefined || comparePaths(path, cursor) > 0) && isVisible(path);
-  for (const node of listReachedInstances(
-    state,
-    { root, name: key },
-    { isCandidate, withAddress: true },
-  )) {
+  const host = { root, name: key };
+  const nodes =
+    name === ''
+      ? listRelatedInstances(state, host, isCandidate)
+      : listReachedInstances(state, host, { isCandidate, withAddress: true });
+  for (const node of nodes) {
     const instance = decodeInstance(toTreeNode(node, state))!;
     if (name !== '' || toHostKey(getHostName(instance)) === key) yield { node, instance };
     else onSkip();

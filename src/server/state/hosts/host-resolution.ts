@@ -129,6 +129,22 @@ function isCovered(state: TreeState, path: string, row: HostRow, address?: strin
 }
 
 /**
+ * Yields the instances that have a name or an address of the host, in path order, without decoding
+ * them. They include all that belong to the host, and all that its drain reaches.
+ */
+export function* listRelatedInstances(
+  state: TreeState,
+  { root, name }: HostRef,
+  isCandidate: ((path: string) => boolean) | undefined,
+): Iterable<NodeRecord> {
+  const row = state.hosts.get(root, name);
+  const keys = row === undefined ? [name] : listRelatedKeys(row);
+  const paths = keys.flatMap((key) => [...state.hostIndex.find(root, key)]);
+  for (const path of [...new Set(paths)].sort(comparePaths))
+    if (isCandidate?.(path) !== false) yield state.nodes.get(path)!;
+}
+
+/**
  * Yields the instances that a drain of the host reaches, whatever their service, in path order. It
  * must not be called after the log entry has changed an instance. With `withAddress`, it also
  * yields the instances of other hosts that have this host's address.
@@ -145,13 +161,10 @@ export function* listReachedInstances(
   } = {},
 ): Iterable<NodeRecord> {
   const row = state.hosts.get(root, name);
-  const keys = row === undefined ? [name] : listRelatedKeys(row);
-  const paths = keys.flatMap((key) => [...state.hostIndex.find(root, key)]);
   const key = toHostKey(name);
   const addresses = withAddress ? [key, ...(row ? listCurrentAddresses(state, row) : [])] : [];
-  for (const path of [...new Set(paths)].sort(comparePaths)) {
-    if (isCandidate?.(path) === false) continue;
-    const node = state.nodes.get(path)!;
+  for (const node of listRelatedInstances(state, { root, name }, isCandidate)) {
+    const { path } = node;
     const location = decodeLocation(node.data)!;
     const isReached = listLinks(state, path, location).some((link) => toHostKey(link.name) === key);
     if (isReached || addresses.includes(toHostKey(location.address))) yield node;
