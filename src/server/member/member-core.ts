@@ -28,7 +28,7 @@ import { createClientSubsystem } from './clients/client-subsystem.js';
 import type { AccessDenial } from './clients/read-authorizer.js';
 import { ReadIndexRounds } from './clients/read-scheduler.js';
 import { ClusterDisks } from './disk/cluster-disks.js';
-import { RecentEvents } from './events/recent-events.js';
+import { createServiceIndexes } from './indexes/service-indexes.js';
 import {
   createQuarantine,
   DigestMarkerScheduler,
@@ -55,7 +55,6 @@ import { OverloadDetector, type OverloadDetectorDeps } from './overload-detector
 import { PeerOutbox, Peers, placeholderStatus } from './peers.js';
 import { type AppliedAt, Applier } from './replica/log-applier.js';
 import { RolloutController } from './rollouts/rollout-controller.js';
-import { VersionTracker } from './rollouts/version-tracker.js';
 import type { Tuning } from './tuning-parameters.js';
 import { MemberClocks } from './writes/member-clocks.js';
 import {
@@ -758,7 +757,6 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
     integrity.onMarkerApplied(revision);
   };
   const applierDeps = { ...parts, onLeaderCommandApplied };
-  recentEvents.services.reset(options.appliedAt.time);
   const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
   return {
     ...baseParts,
@@ -809,7 +807,6 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const proposals = new ProposalSizes();
   const clocks = new MemberClocks({ self, boot, clock, peers });
   const forwarding = new WriteForwarder({ raft, originQueue, clocks, outgoing }, tuning);
-  const recentEvents = new RecentEvents(state, clock.wallMs());
   return {
     raft,
     peers,
@@ -821,9 +818,8 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
     proposals,
     clocks,
     forwarding,
-    recentEvents,
     memory,
-    versions: new VersionTracker(state, clock),
+    ...createServiceIndexes(state, clock, { ...tuning, time: options.appliedAt.time }),
     disks: new ClusterDisks({ self, clock, peers }, tuning),
     overload: new OverloadDetector(options),
   };

@@ -293,17 +293,17 @@ export class Member implements MemberApi, TransportHandler {
   }
 
   readonly omissions: MemberApi['omissions'] = {
-    get: (root, path) => this.core.parts.clients.omitted.getOmission(qualifyPath(root, path)),
-    observe: (root, observer) => this.core.parts.clients.omitted.observe(root, observer),
+    get: (root, path) => this.core.parts.omitted.getOmission(qualifyPath(root, path)),
+    observe: (root, observer) => this.core.parts.omitted.observe(root, observer),
   };
 
   serviceHistory: MemberApi['serviceHistory'] = (service, principal) => {
-    const { recentEvents, clients, state } = this.core.parts;
+    const { histories, counts, state } = this.core.parts;
     const name = qualifyName(resolveNamespaceRoot(principal), service);
     const isVisible = (path: string) =>
       this.access.isVisibleByAcl(principal.identities, path) &&
       state.tree.canRead(path, principal.identities);
-    return { ...recentEvents.services.read(name, isVisible), ...clients.counts.getUpCount(name) };
+    return { ...histories.read(name, isVisible), ...counts.getUpCount(name) };
   };
   timeline: MemberApi['timeline'] = (...args) => this.core.parts.recentEvents.timeline(...args);
 

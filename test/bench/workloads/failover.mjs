@@ -63,7 +63,11 @@ async function runIdle({ system, settings, metered }) {
     return await metered(async () => {
       system.signal(leader, 'SIGSTOP');
       const startMs = performance.now();
-      const tryWrite = () => writer.write().then(() => true, () => false);
+      const tryWrite = () =>
+        writer.write().then(
+          () => true,
+          () => false,
+        );
       await until(tryWrite, 'a write is acknowledged');
       const value = performance.now() - startMs;
       await system.restart(leader);

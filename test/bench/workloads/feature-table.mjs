@@ -38,7 +38,10 @@ export const FEATURES = {
       rollcall: async (client, { size }) =>
         strictEqual((await client.instances('web')).instances.length, size),
       etcd: async (client, { size }) =>
-        strictEqual(Object.keys(await client.getAll().prefix('/services/web/').json()).length, size),
+        strictEqual(
+          Object.keys(await client.getAll().prefix('/services/web/').json()).length,
+          size,
+        ),
     },
     CLI: {
       rollcall: (run) => run('instances', 'web'),

@@ -138,7 +138,8 @@ function createRunner([command, ...prefix], env) {
   return async (...args) => {
     const child = start(command, [...prefix, ...args], { env: { ...process.env, ...env } });
     const { code } = await child.ended;
-    if (code !== 0) throw new Error(`${command} ${args[0]} exited with ${code}: ${child.errorText}`);
+    if (code !== 0)
+      throw new Error(`${command} ${args[0]} exited with ${code}: ${child.errorText}`);
   };
 }
 

@@ -11,6 +11,9 @@ import type { Clock } from '../../../common/lib/environment.js';
 import type { MemberId } from '../../../common/model/id-types.js';
 import { qualifyPath } from '../../../common/model/namespace.js';
 import type { State } from '../../state/state-machine.js';
+import type { InstanceCounts } from '../indexes/instance-counts.js';
+import type { OmittedInstances } from '../indexes/omitted-instances.js';
+import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { AttachOptions, MemberView, Request, Sink } from '../member-api.js';
 import type { Peers } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
@@ -22,13 +25,10 @@ import { ClusterCallCounts } from './cluster-call-counts.js';
 import { ClientConnection, type ConnectionHandler } from './connection.js';
 import { ConnectionTicker, type ConnectionTickerDeps } from './connection-ticker.js';
 import { HandshakeQueue } from './handshake-queue.js';
-import { InstanceCounts } from './instance-counts.js';
-import { OmittedInstances } from './omitted-instances.js';
 import { PollReports } from './poll-reports.js';
 import { type AccessDenial, ReadAuthorizer } from './read-authorizer.js';
 import { ConnectionWorkQueue, type ReadIndexRounds, ReadScheduler } from './read-scheduler.js';
 import { RequestAdmission, type RequestAdmissionDeps } from './request-admission.js';
-import { RoutingIndex } from './routing-index.js';
 import { createHealthReader, type VersionReader } from './service-health.js';
 import { SessionReporter, SessionTracker, type SessionTrackerDeps } from './session-tracking.js';
 
@@ -43,6 +43,9 @@ interface ClientsDeps {
   readonly readIndexRounds: ReadIndexRounds;
   readonly peers: Pick<Peers, 'statuses' | 'isReachable'>;
   readonly versions: VersionReader;
+  readonly counts: InstanceCounts;
+  readonly routing: RoutingIndex;
+  readonly omitted: OmittedInstances;
   readonly writeAdmission: RequestAdmissionDeps['writeAdmission'] &
     ConnectionTickerDeps['writeAdmission'];
   readonly leaderDuties: SessionTrackerDeps['leaderDuties'];
@@ -143,17 +146,14 @@ export function createClientSubsystem(
 
 /**
  * Creates the read models that a member derives from the service catalog and from clients' call
- * reports: instance counts, routing, call statistics, service health and drain waits.
+ * reports: call statistics, service health and drain waits.
  */
 function createCatalogViews(
   deps: ClientsDeps,
   authorizer: ReadAuthorizer,
-  tuning: Pick<Tuning, 'routingBytesMax' | 'callStatsBytesMax'>,
+  tuning: Pick<Tuning, 'callStatsBytesMax'>,
 ) {
-  const { state, clock } = deps;
-  const counts = new InstanceCounts(state);
-  const routing = new RoutingIndex(state, tuning.routingBytesMax);
-  const omitted = new OmittedInstances(state);
+  const { state, clock, counts } = deps;
   const calls = new CallStatsStore({ state, authorizer, clock }, tuning.callStatsBytesMax);
   const callCounts = new ClusterCallCounts({ ...deps, calls });
   const healthOf = createHealthReader({ counts, callCounts, clock });
@@ -161,7 +161,7 @@ function createCatalogViews(
     const node = state.tree.get(qualifyPath(root, servicePath(service)));
     return decodeServiceNode(node?.data).fields;
   });
-  return { counts, routing, omitted, healthOf, calls, callCounts, drainWaits };
+  return { healthOf, calls, callCounts, drainWaits };
 }
 
 /** The components that keep state for each connection. */

@@ -3,11 +3,11 @@
 import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
 import { stripNamespaceRoot, toClientPath } from '../../../common/model/namespace.js';
 import type { Registrant } from '../../state/state-tables.js';
+import type { InstanceCounts } from '../indexes/instance-counts.js';
+import type { OmittedInstances } from '../indexes/omitted-instances.js';
+import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { Query, QueryResult } from '../read-query-types.js';
-import type { InstanceCounts } from './instance-counts.js';
-import type { OmittedInstances } from './omitted-instances.js';
 import type { ReadAuthorizer } from './read-authorizer.js';
-import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader, VersionReader } from './service-health.js';
 
 /**

@@ -5,13 +5,13 @@ import { servicePath } from '../../../common/codec/instance.js';
 import { PAGE_BYTES_MAX } from '../../../common/model/limits.js';
 import { qualifyName, toClientName } from '../../../common/model/namespace.js';
 import type { Tree } from '../../state/state-machine.js';
+import type { InstanceCounts } from '../indexes/instance-counts.js';
 import {
   INSTANCES_COUNTED_AT_ONCE_MAX,
   INSTANCES_COUNTED_PER_PAGE_MAX,
   PAGE_SUMMARIES_MAX,
 } from '../limits.js';
 import type { Query, QueryResult, StateCounts } from '../read-query-types.js';
-import type { InstanceCounts } from './instance-counts.js';
 import { pageLimit, type QueryContext, type QueryOfType } from './query-context.js';
 
 type Client = Pick<QueryContext, 'identities' | 'root'>;

@@ -13,8 +13,8 @@ import { compareNames, lastPathSegment, ROOT } from '../../../common/model/path.
 import { isAllowedByEntries } from '../../state/acl.js';
 import type { SuspectInfo } from '../../state/service-instance-reader.js';
 import type { Tree } from '../../state/state-machine.js';
+import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { Query, QueryResult } from '../read-query-types.js';
-import type { RoutingIndex } from './routing-index.js';
 
 type TrafficQuery = Query & { readonly type: 'traffic' };
 

@@ -4,7 +4,7 @@
  * restored, from the replicated state; other members still have the remaining events.
  */
 
-import { decodeSpec, SERVICES_ROOT } from '../../../common/codec/instance.js';
+import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { Fifo } from '../../../common/lib/collections/queue.js';
 import type { DepartureReason } from '../../../common/model/audit-records.js';
 import {
@@ -24,7 +24,13 @@ import { extractNamespaceRoot } from '../../../common/model/namespace.js';
 import { isWithin, lastPathSegment, parentPath, ROOT } from '../../../common/model/path.js';
 import { endsWithCopyId } from '../../../common/model/regions.js';
 import { DEPARTURE_REASONS, type PendingDeparture } from '../../state/departed-instances.js';
-import type { ApplyResult, State } from '../../state/state-machine.js';
+import type { State } from '../../state/state-machine.js';
+import {
+  type AppliedEntry,
+  getPath,
+  type Registration,
+  type ServiceIndex,
+} from '../indexes/service-index.js';
 import {
   BULK_CHANGE_EVENTS_MAX,
   BULK_CHANGE_SAMPLE_MAX,
@@ -39,11 +45,9 @@ import {
 import { HealthEvents } from './health-events.js';
 import { PrimaryEvents } from './primary-events.js';
 import { RegionEvents } from './region-events.js';
-import { ServiceHistories } from './service-history.js';
 
-export class RecentEvents {
+export class RecentEvents implements ServiceIndex {
   readonly departures = new DepartureCounts();
-  readonly services: ServiceHistories;
   readonly #state: State;
   readonly #since: number;
   readonly #bulkChanges = new Fifo<BulkChange>();
@@ -72,25 +76,22 @@ export class RecentEvents {
   constructor(state: State, now: number) {
     this.#state = state;
     this.#since = now;
-    this.services = new ServiceHistories(state);
-    this.backfillDepartures();
+    this.reset();
   }
 
-  onApplied(result: ApplyResult, time: number): void {
-    const { applied: appliedEntry, events, departures } = result;
-    if (appliedEntry === undefined) return;
-    this.services.onApplied(result, time);
-    this.#seenRevision = appliedEntry.revision;
+  onApplied(entry: AppliedEntry): void {
+    const { revision, events, departures, time } = entry;
+    if (revision === undefined) return;
+    this.#seenRevision = revision;
     for (const event of events) {
       this.#healthEvents.onEvent(event, time);
-      if (isSuspectListed(event)) this.#add('suspect', this.#toJoinChange(event, time));
+      if (isSuspectListed(event, entry)) this.#add('suspect', this.#toJoinChange(event, entry));
       else if (isJoin(event) || isReclaim(event))
-        this.#add('joined', this.#toJoinChange(event, time));
+        this.#add('joined', this.#toJoinChange(event, entry));
     }
     this.#primaryEvents.onEvents(events, time);
     this.#regionEvents.onApplied(this.#state.tree, time);
-    if (departures !== undefined)
-      for (const departure of departures) this.#recordDeparture(departure);
+    for (const departure of departures) this.#recordDeparture(departure, entry);
   }
 
   /**
@@ -98,7 +99,7 @@ export class RecentEvents {
    * instead of applying their log entries. They are read from the departure records in the
    * replicated state.
    */
-  backfillDepartures(): void {
+  reset(): void {
     const { tree } = this.#state;
     const missedDepartures = [...tree.departuresSince(this.#seenRevision)].slice(
       -REPLAYED_DEPARTURES_MAX,
@@ -185,7 +186,8 @@ export class RecentEvents {
     return bulkChanges.map(({ event }) => ({ ...event, names: [instance] }));
   }
 
-  #recordDeparture({ node, owner, departureCause, data, agentHost }: PendingDeparture): void {
+  #recordDeparture(departure: PendingDeparture, entry: AppliedEntry): void {
+    const { node, owner, departureCause, agentHost } = departure;
     if (extractNamespaceRoot(node.path) !== ROOT) return;
     // When a suspect registers again, it has recovered, so do not record it as replaced.
     if (departureCause.cause === 'takeover' && owner?.placeholderKind === 'loss') return;
@@ -197,7 +199,7 @@ export class RecentEvents {
     if (departureCause.time >= this.#since) this.departures.add(service, reason);
     const getAttributes = (): InstanceAttributes => {
       return {
-        ...decodeAttributes(service, id, data, agentHost),
+        ...decodeAttributes(departure, entry, agentHost),
         reason,
         member: owner?.member ?? '',
       };
@@ -211,13 +213,13 @@ export class RecentEvents {
     });
   }
 
-  #toJoinChange(event: TreeEvent, time: number): InstanceChange {
+  #toJoinChange(event: TreeEvent, entry: AppliedEntry): InstanceChange {
+    const { time } = entry;
     const { path, revision } = event;
     const getAttributes = (): InstanceAttributes => {
       const { member = '' } = this.#state.tree.sessionInfo(event.stat.owner) ?? {};
-      const service = lastPathSegment(parentPath(path)!);
       const agentHost = this.#state.tree.extensions.get(path)?.health.annotations?.host;
-      return { ...decodeAttributes(service, lastPathSegment(path), event.data, agentHost), member };
+      return { ...decodeAttributes(event, entry, agentHost), member };
     };
     return { name: path.slice(SERVICES_ROOT.length + 1), time, revision, getAttributes };
   }
@@ -254,13 +256,13 @@ export class RecentEvents {
 }
 
 function decodeAttributes(
-  service: string,
-  id: string,
-  data: Uint8Array,
+  source: Registration,
+  entry: AppliedEntry,
   agentHost: string | undefined,
 ): InstanceAttributes {
-  const isSmallEnough = data.length <= COMMON_ATTRIBUTE_DATA_BYTES_MAX;
-  const spec = isSmallEnough ? decodeSpec(service, id, data) : undefined;
+  const service = lastPathSegment(parentPath(getPath(source))!);
+  const isSmallEnough = source.data.length <= COMMON_ATTRIBUTE_DATA_BYTES_MAX;
+  const spec = isSmallEnough ? entry.getSpec(source) : undefined;
   const host = agentHost ?? (spec && getHostName(spec));
   return { service, zone: spec?.zone, host, version: spec?.tags.version };
 }
@@ -272,10 +274,10 @@ const INSTANCE_PATH = new RegExp(`^${SERVICES_ROOT}/[^/]+/[^/]+$`);
  * Returns whether the event adds a suspect to the catalog. The cause 'loss' alone is not enough,
  * because it is also used when a suspect is deleted or marked DOWN.
  */
-function isSuspectListed(event: TreeEvent): boolean {
+function isSuspectListed(event: TreeEvent, entry: AppliedEntry): boolean {
   const { type, cause, path } = event;
   if (cause !== 'loss' || type === 'deleted' || !isWithin(path, SERVICES_ROOT)) return false;
-  return decodeSpec('', '', event.data)?.marker !== undefined;
+  return entry.getSpec(event)?.marker !== undefined;
 }
 
 /**

@@ -27,9 +27,9 @@ import type { NodePage } from '../../state/node-listing.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { PeerTraffic, Traffic } from '../../transport/transport.js';
 import type { CallStatsStore } from '../clients/call-stats.js';
-import { COUNTER_BY_STATE, type InstanceCounts } from '../clients/instance-counts.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
 import type { DepartureCount } from '../events/recent-events.js';
+import { COUNTER_BY_STATE, type InstanceCounts } from '../indexes/instance-counts.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../limits.js';
 import type { Member } from '../member.js';
 import type { MemberView } from '../member-api.js';
@@ -268,12 +268,12 @@ type CatalogMetrics = ServiceCounts & Pick<ScrapeSnapshot, 'health' | 'agentProb
 /** Reads the metrics of services and hosts. The result is not an atomic snapshot. */
 function* readCatalog(member: Member): Steps<CatalogMetrics> {
   const tree = () => member.core.tree;
-  const { clients } = member.core.parts;
-  const counts = yield* countInstances(tree, clients.counts);
+  const { clients, counts: instanceCounts } = member.core.parts;
+  const counts = yield* countInstances(tree, instanceCounts);
   const health: NamedHealth[] = [];
   for (const { path } of listServices(tree)) {
     const service = lastPathSegment(path);
-    yield* countInSteps(service, clients.counts);
+    yield* countInSteps(service, instanceCounts);
     const { health: status, reason } = clients.healthOf(service);
     health.push({ service, health: status, reason });
     yield;

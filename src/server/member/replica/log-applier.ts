@@ -24,14 +24,11 @@ import {
   type Slot,
   unknownOutcome,
 } from '../clients/connection.js';
-import type { InstanceCounts } from '../clients/instance-counts.js';
-import type { OmittedInstances } from '../clients/omitted-instances.js';
 import type { ReadAuthorizer } from '../clients/read-authorizer.js';
 import type { ReadScheduler } from '../clients/read-scheduler.js';
 import type { RequestAdmission } from '../clients/request-admission.js';
-import type { RoutingIndex } from '../clients/routing-index.js';
 import type { SessionTracker } from '../clients/session-tracking.js';
-import type { RecentEvents } from '../events/recent-events.js';
+import { AppliedEntry, type ServiceIndex } from '../indexes/service-index.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import { failCancelledWrite } from '../writes/write-deadlines.js';
 import type { OriginQueue } from '../writes/write-forwarding.js';
@@ -62,11 +59,7 @@ export interface ApplierDeps {
   readonly requestAdmission: Pick<RequestAdmission, 'watchInstance'>;
   readonly sessions: SessionTracker;
   readonly authorizer: ReadAuthorizer;
-  readonly recentEvents: RecentEvents;
-  readonly counts: Pick<InstanceCounts, 'onApplied' | 'clear'>;
-  readonly routing: Pick<RoutingIndex, 'onApplied' | 'clear'>;
-  readonly omitted: Pick<OmittedInstances, 'onApplied' | 'clear'>;
-  readonly versions: { onApplied(events: ApplyResult['events']): void; reload(): void };
+  readonly indexes: ServiceIndex;
   readonly leaderDuties: { eventsApplied(events: ApplyResult['events']): void };
   /** Called for commands that a leader proposed on its own, whichever member was the leader. */
   onLeaderCommandApplied(body: CommandBody, revision: Revision): void;
@@ -139,12 +132,7 @@ export class Applier {
     this.#queue.clear();
     this.#appliedInBatch = 0;
     this.#deps.sessions.reconcile();
-    this.#deps.counts.clear();
-    this.#deps.routing.clear();
-    this.#deps.omitted.clear();
-    this.#deps.versions.reload();
-    this.#deps.recentEvents.backfillDepartures();
-    this.#deps.recentEvents.services.reset(appliedAt.time);
+    this.#deps.indexes.reset(appliedAt.time);
   }
 
   /**
@@ -207,13 +195,9 @@ export class Applier {
     if (this.#isFromThisMember(envelope)) reads.runBefore(originQueue.next);
     const result = tree.apply(command, context);
     if (result.applied === undefined) return 0;
-    this.#deps.omitted.onApplied(result.events, context.time);
+    // ZooKeeper's watches must learn what an entry omits from their lists before they get its events.
+    this.#deps.indexes.onApplied(new AppliedEntry(result, context.time));
     this.#deps.watches.publish(result.events);
-    const upChanges = this.#deps.counts.onApplied(result.events, context.time);
-    if (upChanges) this.#deps.recentEvents.services.recordUpChanges(upChanges, context.time);
-    this.#deps.routing.onApplied(result.events);
-    this.#deps.versions.onApplied(result.events);
-    this.#deps.recentEvents.onApplied(result, context.time);
     this.#deps.leaderDuties.eventsApplied(result.events);
     if (result.session !== undefined) sessions.onSessionChanged(result.session);
     if (result.lockSessions !== undefined)

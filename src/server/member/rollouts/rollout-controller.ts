@@ -26,11 +26,11 @@ import type {
 import type { Release } from '../../../common/model/release.js';
 import type { FailureCounts, Rollout } from '../../../common/model/rollout.js';
 import type { CallStatsStore } from '../clients/call-stats.js';
+import type { VersionTracker } from '../indexes/version-tracker.js';
+import type { VersionedService } from '../indexes/versioned-service.js';
 import type { LeaderDuties, LeaderLog } from '../leader/leader-duties.js';
 import type { PeerOutbox, Peers } from '../peers.js';
 import { RolloutRun } from './rollout-run.js';
-import type { VersionTracker } from './version-tracker.js';
-import type { VersionedService } from './versioned-service.js';
 
 const INTERVAL_MS = 1_000;
 /** The work of one session tick is limited, so very many services lengthen the interval. */

@@ -14,7 +14,7 @@ import type { MemberId, Revision } from '../../../common/model/id-types.js';
 import type { SplitReportsReply } from '../../../common/model/peer-messages.js';
 import type { Rollout } from '../../../common/model/rollout.js';
 import { getStageKey } from '../../../common/model/split.js';
-import type { VersionedService } from './versioned-service.js';
+import type { VersionedService } from '../indexes/versioned-service.js';
 
 /** An instance counts as unhealthy for one step after a failure, and for at least this long. */
 const FAILURE_WINDOW_MS_MIN = 30_000;

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { runInSlices, TIME_SLICE_MS } from '../../../../src/common/lib/time/time-slicing.js';
 import { PAGE_NODES_MAX } from '../../../../src/common/model/limits.js';
 import { createEnvironment } from '../../../../src/protocols/environment.js';
-import { InstanceCounts } from '../../../../src/server/member/clients/instance-counts.js';
+import { InstanceCounts } from '../../../../src/server/member/indexes/instance-counts.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../../src/server/member/limits.js';
 import { HostIndex } from '../../../../src/server/state/hosts/host-index.js';
 import { connect } from '../../../support/client/connect.js';

@@ -22,17 +22,12 @@ test('the timestamp of the applied state does not go backwards when the first en
 test('a step ends after an entry that changes a thousand nodes, and the next step continues with the following entry', () => {
   const tree = new Tree();
   const ignore = () => undefined;
-  const view = { onApplied: ignore };
   const deps = {
     state: { tree },
     originQueue: { applied: 0 },
     watches: { publish: ignore },
     sessions: { onActive: ignore },
-    counts: view,
-    routing: view,
-    omitted: view,
-    versions: view,
-    recentEvents: view,
+    indexes: { onApplied: ignore },
     leaderDuties: { eventsApplied: ignore },
     onLeaderCommandApplied: ignore,
   } as unknown as ApplierDeps;

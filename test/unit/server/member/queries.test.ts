@@ -12,8 +12,8 @@ import {
   UNPAGED_RESPONSE_BYTES_MAX,
 } from '../../../../src/common/model/limits.js';
 import { toNamespaceRoot } from '../../../../src/common/model/namespace.js';
-import { InstanceCounts } from '../../../../src/server/member/clients/instance-counts.js';
 import { executeQuery } from '../../../../src/server/member/clients/queries.js';
+import { InstanceCounts } from '../../../../src/server/member/indexes/instance-counts.js';
 import {
   INSTANCES_COUNTED_PER_PAGE_MAX,
   POINT_READS_MAX,

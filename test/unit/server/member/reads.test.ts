@@ -2,13 +2,13 @@
 
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../../src/common/model/id-types.js';
-import { InstanceCounts } from '../../../../src/server/member/clients/instance-counts.js';
-import { OmittedInstances } from '../../../../src/server/member/clients/omitted-instances.js';
 import {
   ReadIndexRounds,
   ReadScheduler,
 } from '../../../../src/server/member/clients/read-scheduler.js';
-import { RoutingIndex } from '../../../../src/server/member/clients/routing-index.js';
+import { InstanceCounts } from '../../../../src/server/member/indexes/instance-counts.js';
+import { OmittedInstances } from '../../../../src/server/member/indexes/omitted-instances.js';
+import { RoutingIndex } from '../../../../src/server/member/indexes/routing-index.js';
 import type { ReadRequest } from '../../../../src/server/member/member-api.js';
 import { WatchHub } from '../../../../src/server/member/watches/watch-dispatcher.js';
 import { Tree } from '../../../../src/server/state/state-machine.js';

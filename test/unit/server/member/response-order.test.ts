@@ -6,13 +6,13 @@
 import { describe, expect, it } from 'vitest';
 import { asIndex } from '../../../../src/common/model/id-types.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../../src/common/model/limits.js';
-import { InstanceCounts } from '../../../../src/server/member/clients/instance-counts.js';
-import { OmittedInstances } from '../../../../src/server/member/clients/omitted-instances.js';
 import {
   ReadIndexRounds,
   ReadScheduler,
 } from '../../../../src/server/member/clients/read-scheduler.js';
-import { RoutingIndex } from '../../../../src/server/member/clients/routing-index.js';
+import { InstanceCounts } from '../../../../src/server/member/indexes/instance-counts.js';
+import { OmittedInstances } from '../../../../src/server/member/indexes/omitted-instances.js';
+import { RoutingIndex } from '../../../../src/server/member/indexes/routing-index.js';
 import type { WatchStart } from '../../../../src/server/member/member-api.js';
 import { makeServiceHealth } from '../../../support/builders/summary.js';
 import { create } from '../../../support/state/driver.js';

@@ -14,6 +14,7 @@ import {
   DepartureIndex,
   RecentEvents,
 } from '../../../../../src/server/member/events/recent-events.js';
+import { AppliedEntry } from '../../../../../src/server/member/indexes/service-index.js';
 import {
   BULK_CHANGE_EVENTS_MAX,
   TRACKED_DEPARTED_INSTANCES_MAX,
@@ -46,7 +47,7 @@ class EventsFixture {
   applyCommand(body: Parameters<Driver['apply']>[0]) {
     this.driver.time -= 990;
     const result = this.driver.apply(body);
-    this.recent.onApplied(result, this.driver.time);
+    this.recent.onApplied(new AppliedEntry(result, this.driver.time));
   }
 
   bulkChanges(from = 0): BulkChangeEvent[] {
@@ -99,9 +100,10 @@ test('a restarted member does not count deregistrations again when it replays th
   driver.apply(register('web', 'b', { isStatic: true }));
   const replayed = driver.apply(remove('/services/web/a'));
   const restarted = new RecentEvents(driver, driver.time + 1);
-  for (const recentEvents of [recent, restarted]) recentEvents.onApplied(replayed, driver.time);
+  for (const recentEvents of [recent, restarted])
+    recentEvents.onApplied(new AppliedEntry(replayed, driver.time));
   expect([recent, restarted].map(countDeregistered)).toEqual([1, 0]);
-  restarted.onApplied(driver.apply(remove('/services/web/b')), driver.time);
+  restarted.onApplied(new AppliedEntry(driver.apply(remove('/services/web/b')), driver.time));
   expect(countDeregistered(restarted)).toBe(1);
 });
 
@@ -169,7 +171,7 @@ test('a restarted member rebuilds bulk change events from stored deregistration 
   expect(otherEvents).toEqual([]);
   expect(left).toMatchObject({ type: 'left', count: 50, isPartial: true });
   expect(getAttributeCounts(left!, 'host')).toEqual(['10.0.0.7 50']);
-  fixture.recent.backfillDepartures();
+  fixture.recent.reset();
   expect(fixture.bulkChanges()).toHaveLength(1);
 });
 
@@ -178,7 +180,9 @@ test('events of another namespace are not reported in the default namespace', ()
   fixture.driver.execute({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
   const staging = { namespace: 'staging' };
   const applyInStaging = (body: Parameters<Driver['apply']>[0]) =>
-    fixture.recent.onApplied(fixture.driver.apply(body, staging), fixture.driver.time);
+    fixture.recent.onApplied(
+      new AppliedEntry(fixture.driver.apply(body, staging), fixture.driver.time),
+    );
   applyInStaging(register('web', 'a', { isStatic: true }));
   applyInStaging(remove('/services/web/a'));
   expect(fixture.bulkChanges()).toEqual([]);
@@ -207,7 +211,7 @@ function setUpWithSession() {
   const session = driver.open();
   driver.apply(register('web', 'a'), { session, epoch: 1 });
   const apply = (...entry: Parameters<Driver['apply']>) =>
-    recent.onApplied(driver.apply(...entry), driver.time);
+    recent.onApplied(new AppliedEntry(driver.apply(...entry), driver.time));
   const counts = () => fixture.bulkChanges().map(({ type, count }) => `${type} ${count}`);
   return { driver, session, apply, counts };
 }

@@ -24,8 +24,9 @@ import type { Release } from '../../../../../src/common/model/release.js';
 import type { Rollout } from '../../../../../src/common/model/rollout.js';
 import { NO_SETTINGS } from '../../../../../src/common/model/settings.js';
 import { getStageKey } from '../../../../../src/common/model/split.js';
+import { AppliedEntry } from '../../../../../src/server/member/indexes/service-index.js';
+import { VersionTracker } from '../../../../../src/server/member/indexes/version-tracker.js';
 import { RolloutController } from '../../../../../src/server/member/rollouts/rollout-controller.js';
-import { VersionTracker } from '../../../../../src/server/member/rollouts/version-tracker.js';
 import { spec } from '../../../../support/builders/instance.js';
 import { setRelease, toServiceData } from '../../../../support/builders/release.js';
 import { calls, INITIAL_ROLLOUT, toSplitReports } from '../../../../support/builders/rollouts.js';
@@ -111,9 +112,9 @@ class Leader {
   }
 
   apply(body: CommandBody): void {
-    const { events } = this.#driver.apply(body);
-    this.#versions.onApplied(events);
-    this.#successor?.onApplied(events);
+    const entry = new AppliedEntry(this.#driver.apply(body), this.#driver.time);
+    this.#versions.onApplied(entry);
+    this.#successor?.onApplied(entry);
   }
 
   /** A proposal is applied one tick after it was made. */

@@ -2,16 +2,17 @@
 
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { effectiveEndpoints } from '../../../../src/common/catalog/routing.js';
-import { getVersionPolicy } from '../../../../src/common/catalog/version-policy.js';
-import { decodeInstance, markAsSuspect } from '../../../../src/common/codec/instance.js';
-import type { CommandBody } from '../../../../src/common/model/command.js';
-import { hasTimeout } from '../../../../src/common/model/instance-status.js';
-import { ROOT } from '../../../../src/common/model/path.js';
-import { OmittedInstances } from '../../../../src/server/member/clients/omitted-instances.js';
-import { instanceNode } from '../../../support/builders/instance.js';
-import { toServiceData } from '../../../support/builders/release.js';
-import { bytes, create, Driver, remove, set, sid } from '../../../support/state/driver.js';
+import { effectiveEndpoints } from '../../../../../src/common/catalog/routing.js';
+import { getVersionPolicy } from '../../../../../src/common/catalog/version-policy.js';
+import { decodeInstance, markAsSuspect } from '../../../../../src/common/codec/instance.js';
+import type { CommandBody } from '../../../../../src/common/model/command.js';
+import { hasTimeout } from '../../../../../src/common/model/instance-status.js';
+import { ROOT } from '../../../../../src/common/model/path.js';
+import { OmittedInstances } from '../../../../../src/server/member/indexes/omitted-instances.js';
+import { AppliedEntry } from '../../../../../src/server/member/indexes/service-index.js';
+import { instanceNode } from '../../../../support/builders/instance.js';
+import { toServiceData } from '../../../../support/builders/release.js';
+import { bytes, create, Driver, remove, set, sid } from '../../../../support/state/driver.js';
 
 const WEB = '/services/web';
 const IDS = ['a', 'b', 'c', 'd', 'e'];
@@ -71,7 +72,8 @@ test('the index omits exactly the instances without traffic, reports each change
     const index = new OmittedInstances(driver);
     let reported: string[] = [];
     index.observe(ROOT, ({ changes }) => reported.push(...changes.keys()));
-    const apply = (body: CommandBody) => index.onApplied(driver.apply(body).events, driver.time);
+    const apply = (body: CommandBody) =>
+      index.onApplied(new AppliedEntry(driver.apply(body), driver.time));
     for (const path of ['/services', WEB]) apply(create(path));
     for (const step of steps) {
       const [names, omitted] = [driver.names(WEB), listWithoutTraffic(driver)];

@@ -1,6 +1,6 @@
 /** Tests the cost of updating the routing of a service when its instances change. */
 import { expect, test } from 'vitest';
-import { ServiceRouting } from '../../../../src/server/member/clients/service-routing.js';
+import { ServiceRouting } from '../../../../../src/server/member/indexes/service-routing.js';
 
 function createInstance(i: number, tags: Record<string, string>, weight = 1) {
   return { id: `${i}`, port: 80, state: 'UP', weight, tags } as const;

@@ -11,8 +11,9 @@ import {
   buildPoints,
   listHistoryMarkers,
 } from '../../../../../src/protocols/http/ui/service-graphs.js';
-import { InstanceCounts } from '../../../../../src/server/member/clients/instance-counts.js';
-import { ServiceHistories } from '../../../../../src/server/member/events/service-history.js';
+import { InstanceCounts } from '../../../../../src/server/member/indexes/instance-counts.js';
+import { ServiceHistories } from '../../../../../src/server/member/indexes/service-history.js';
+import { AppliedEntry } from '../../../../../src/server/member/indexes/service-index.js';
 import { SERVICE_HISTORY_ROWS_MAX } from '../../../../../src/server/member/limits.js';
 import { setRelease } from '../../../../support/builders/release.js';
 import { INITIAL_ROLLOUT } from '../../../../support/builders/rollouts.js';
@@ -24,13 +25,16 @@ const START = 30_000_000 * MINUTE;
 class Fixture {
   readonly driver = new Driver();
   readonly histories = new ServiceHistories(this.driver);
-  readonly counts = new InstanceCounts(this.driver);
+  readonly counts = new InstanceCounts(this.driver, (...change) =>
+    this.histories.recordUpChange(...change),
+  );
   minute = 0;
 
   apply(body: CommandBody): void {
     const [result, time] = [this.driver.apply(body), START + this.minute * MINUTE + 1_000];
-    this.histories.recordUpChanges(this.counts.onApplied(result.events, time) ?? new Map(), time);
-    this.histories.onApplied(result, time);
+    const entry = new AppliedEntry(result, time);
+    this.counts.onApplied(entry);
+    this.histories.onApplied(entry);
   }
 
   read() {
@@ -125,15 +129,15 @@ test('minutes are dropped after an hour, and earlier if there are too many rows'
   fixture.join('a');
   fixture.minute = 60;
   const result = fixture.driver.apply(register('web', 'b', { isStatic: true }));
-  fixture.histories.onApplied(result, START + 60 * MINUTE);
+  fixture.histories.onApplied(new AppliedEntry(result, START + 60 * MINUTE));
   expect(fixture.histories.read('web', () => true)).toMatchObject({
     since: START + MINUTE,
     minutes: [{}],
   });
   const events = Array.from({ length: SERVICE_HISTORY_ROWS_MAX }, (_, i) => {
-    return { ...result.events[0]!, path: `/services/s${i}/a` };
+    return { ...result.events[0]!, path: `/services/s${i}/a`, data: new Uint8Array() };
   });
-  fixture.histories.onApplied({ ...result, events }, START + 61 * MINUTE);
+  fixture.histories.onApplied(new AppliedEntry({ ...result, events }, START + 61 * MINUTE));
   expect(fixture.histories.read('web', () => true)).toMatchObject({
     since: START + 61 * MINUTE,
     minutes: [],
@@ -150,7 +154,7 @@ test('sampled versions count against the limit', () => {
   const events = Array.from({ length: 0.9 * SERVICE_HISTORY_ROWS_MAX }, (_, i) => {
     return { ...result.events[0]!, data, path: `/services/s${i}/a` };
   });
-  fixture.histories.onApplied({ ...result, events }, START + MINUTE);
+  fixture.histories.onApplied(new AppliedEntry({ ...result, events }, START + MINUTE));
   expect(fixture.read().since).toBeGreaterThan(START);
 });
 

@@ -11,7 +11,6 @@ import {
 import { InstanceList, type SettingsView } from '../../../common/catalog/service-view.js';
 import { getVersionPolicy } from '../../../common/catalog/version-policy.js';
 import {
-  decodeInstance,
   isInstanceOrCopyPath,
   mayNeedRouting,
   servicePath,
@@ -26,12 +25,8 @@ import { extractNamespaceRoot } from '../../../common/model/namespace.js';
 import type { TreeNode } from '../../../common/model/node.js';
 import { lastPathSegment, parentPath } from '../../../common/model/path.js';
 import type { State } from '../../state/state-machine.js';
-
-const UNLIMITED_LISTING = {
-  limit: Number.POSITIVE_INFINITY,
-  bytesMax: Number.POSITIVE_INFINITY,
-  withData: true,
-};
+import type { AppliedEntry, ServiceIndex } from './service-index.js';
+import { ServiceLoader } from './service-loader.js';
 
 interface RoutingEntry {
   settings: SettingsView;
@@ -54,7 +49,7 @@ function getRegionList(instances: readonly Instance[], region: string | undefine
   return lists.get(region)!;
 }
 
-export class RoutingIndex {
+export class RoutingIndex implements ServiceIndex {
   readonly #state: State;
   /**
    * The routing state of each indexed service, keyed by the path of its node. Deleted services are
@@ -78,16 +73,15 @@ export class RoutingIndex {
     this.#state = state;
   }
 
-  onApplied(events: readonly TreeEvent[]): void {
+  onApplied(applied: AppliedEntry): void {
     if (this.#services.size === 0) return;
-    for (const event of events) {
-      if (isInstanceOrCopyPath(event.path)) this.#instanceChanged(event);
+    for (const event of applied.events) {
+      if (isInstanceOrCopyPath(event.path)) this.#instanceChanged(event, applied);
       else this.#serviceChanged(event);
     }
   }
 
-  /** Drops the index. Must be called when the state machine is replaced. */
-  clear(): void {
+  reset(): void {
     this.#services.clear();
     this.#lists.clear();
     this.#bytes = 0;
@@ -157,7 +151,7 @@ export class RoutingIndex {
   }
 
   #listInstanceNodes(path: string): readonly TreeNode[] {
-    return this.#state.tree.children(path, UNLIMITED_LISTING)?.nodes ?? [];
+    return new ServiceLoader(this.#state.tree, path).take();
   }
 
   #decode(path: string): InstanceList {
@@ -185,14 +179,14 @@ export class RoutingIndex {
     }
   }
 
-  #instanceChanged(event: TreeEvent): void {
+  #instanceChanged(event: TreeEvent, applied: AppliedEntry): void {
     const path = parentPath(event.path)!;
     const entry = this.#services.get(path);
     if (entry === undefined) return;
     const id = lastPathSegment(event.path);
     const list = this.#lists.get(path);
     const needsDecoding = event.type !== 'deleted' && (list !== undefined || mayNeedRouting(event));
-    const instance = needsDecoding ? decodeInstance(event) : undefined;
+    const instance = needsDecoding ? applied.getInstance(event) : undefined;
     if (instance !== undefined && needsRouting(instance)) entry.toRoute.add(id);
     else entry.toRoute.delete(id);
     if (list === undefined) return;

@@ -2,25 +2,25 @@
 
 import { summarizeRollout } from '../../../common/catalog/rollout.js';
 import { getVersionPolicy } from '../../../common/catalog/version-policy.js';
-import { isInstancePath, isServicePath, servicePath } from '../../../common/codec/instance.js';
+import {
+  decodeInstance,
+  isInstancePath,
+  isServicePath,
+  servicePath,
+} from '../../../common/codec/instance.js';
 import { readServiceNode } from '../../../common/codec/service-node.js';
 import type { Clock } from '../../../common/lib/environment.js';
-import type { TreeEvent } from '../../../common/model/event.js';
 import { asRevision } from '../../../common/model/id-types.js';
 import { extractNamespaceRoot, qualifyName } from '../../../common/model/namespace.js';
 import { lastPathSegment, parentPath, validateName } from '../../../common/model/path.js';
 import type { ServiceRollout } from '../../../common/model/rollout.js';
 import type { ServiceSplit, VersionSummary } from '../../../common/model/split.js';
 import type { State } from '../../state/state-machine.js';
+import type { AppliedEntry, ServiceIndex } from './service-index.js';
+import { ServiceLoader } from './service-loader.js';
 import { VersionedService } from './versioned-service.js';
 
-const ALL_NODES = {
-  limit: Number.POSITIVE_INFINITY,
-  bytesMax: Number.POSITIVE_INFINITY,
-  withData: true,
-};
-
-export class VersionTracker {
+export class VersionTracker implements ServiceIndex {
   readonly #state: State;
   readonly #clock: Clock;
   /** By the path of the service's node. */
@@ -29,24 +29,23 @@ export class VersionTracker {
   constructor(state: State, clock: Clock) {
     this.#state = state;
     this.#clock = clock;
-    this.reload();
+    this.reset();
   }
 
-  /** Reads all services again. Called when the state machine is replaced. */
-  reload(): void {
+  reset(): void {
     this.services.clear();
     for (const path of this.#state.tree.pathsWithSettings()) this.#readRelease(path);
   }
 
-  onApplied(events: readonly TreeEvent[]): void {
-    for (const event of events) {
+  onApplied(entry: AppliedEntry): void {
+    for (const event of entry.events) {
       const { path } = event;
       if (isServicePath(path)) this.#readRelease(path);
       else if (this.services.size > 0 && isInstancePath(path)) {
         const service = this.services.get(parentPath(path)!);
         if (event.type === 'deleted')
           service?.removeInstance(path, event.cause, this.#clock.nowMs());
-        else service?.setInstance(event, this.#clock.nowMs());
+        else service?.setInstance(entry.getInstance(event), event, this.#clock.nowMs());
       }
     }
   }
@@ -88,8 +87,9 @@ export class VersionTracker {
     if (known === undefined) {
       this.services.set(path, service);
       // These instances joined at an unknown, earlier time.
-      for (const child of tree.children(path, ALL_NODES)!.nodes)
-        if (isInstancePath(child.path)) service.setInstance(child, Number.NEGATIVE_INFINITY);
+      for (const child of new ServiceLoader(tree, path).take())
+        if (isInstancePath(child.path))
+          service.setInstance(decodeInstance(child), child, Number.NEGATIVE_INFINITY);
       service.sample(this.#clock.nowMs());
     }
     service.inheritFailures(this.#clock.nowMs());

@@ -1,10 +1,10 @@
 /** Goal: only instances that failed and were not replaced count as lost. */
 import { expect, test } from 'vitest';
-import { DEPARTURE_WINDOW_MS } from '../../../../src/common/catalog/service-health.js';
-import type { Departure, DepartureReason } from '../../../../src/common/model/audit-records.js';
-import type { Revision } from '../../../../src/common/model/id-types.js';
-import { InstanceLosses } from '../../../../src/server/member/clients/instance-losses.js';
-import { rev } from '../../../support/state/driver.js';
+import { DEPARTURE_WINDOW_MS } from '../../../../../src/common/catalog/service-health.js';
+import type { Departure, DepartureReason } from '../../../../../src/common/model/audit-records.js';
+import type { Revision } from '../../../../../src/common/model/id-types.js';
+import { InstanceLosses } from '../../../../../src/server/member/indexes/instance-losses.js';
+import { rev } from '../../../../support/state/driver.js';
 
 const REASONS: Record<string, DepartureReason> = { '-': 'closed', '!': 'expired', '/': 'revoked' };
 

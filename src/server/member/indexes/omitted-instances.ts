@@ -34,6 +34,8 @@ import { omitNames } from '../../state/hidden-nodes.js';
 import type { State, Tree } from '../../state/state-machine.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../limits.js';
 import type { OmissionObserver } from '../member-api.js';
+import type { AppliedEntry, ServiceIndex } from './service-index.js';
+import { ServiceLoader } from './service-loader.js';
 import { ServiceRouting } from './service-routing.js';
 
 /**
@@ -58,6 +60,8 @@ function isExcluded(instance: Instance, { data }: TreeNode): boolean {
   return !isOnlyReported || instance.region !== undefined || hasRollcallFields(data);
 }
 
+const withId = (node: TreeNode) => [lastPathSegment(node.path), node] as const;
+
 /** What the lists of all sessions have in common. Valid until an omission changes. */
 interface SharedList {
   readonly ids: ReadonlySet<string>;
@@ -71,8 +75,7 @@ export class ServiceOmissions {
   readonly #tree: Tree;
   /** The owner of each omitted instance, by ID. */
   readonly #owners = new Map<string, SessionId>();
-  /** The last child that `advance` has indexed, or undefined once it has indexed all. */
-  #cursor: string | undefined = '';
+  readonly #loader: ServiceLoader;
   #hasHadInstance = false;
   /** Holds all instances while the change of one can affect another. */
   #routing: ServiceRouting | undefined;
@@ -82,14 +85,15 @@ export class ServiceOmissions {
   constructor(tree: Tree, path: string) {
     this.#tree = tree;
     this.#path = path;
+    this.#loader = new ServiceLoader(tree, path);
   }
 
   /** Indexes at most `limit` more children, and returns their number: fewer once it is complete. */
   advance(limit: number): number {
-    if (this.#cursor === undefined) return 0;
-    const nodes = this.#listChildren(this.#cursor, limit);
-    this.update(nodes, this.#cursor === '');
-    this.#cursor = nodes.size < limit ? undefined : [...nodes.keys()].at(-1);
+    const { isDone, hasStarted } = this.#loader;
+    if (isDone) return 0;
+    const nodes = new Map(this.#loader.take(limit).map(withId));
+    this.update(nodes, !hasStarted);
     return nodes.size;
   }
 
@@ -179,7 +183,7 @@ export class ServiceOmissions {
       const isNeeded = [...instances.values()].some((it) => it !== undefined && needsRouting(it));
       if (!isNeeded && !(hasNewSettings && readPolicy() !== undefined)) return [];
       this.#routing = new ServiceRouting();
-      for (const [id, node] of this.#listChildren())
+      for (const [id, node] of new ServiceLoader(this.#tree, this.#path).take().map(withId))
         if (!instances.has(id)) this.#routing.set(id, this.#decode(node));
     }
     const routing = this.#routing!;
@@ -205,12 +209,6 @@ export class ServiceOmissions {
     };
     return this.#shared;
   }
-
-  #listChildren(after = '', limit = Number.POSITIVE_INFINITY): Map<string, TreeNode> {
-    const request = { after, limit, bytesMax: Number.POSITIVE_INFINITY, withData: true };
-    const { nodes } = this.#tree.children(this.#path, request)!;
-    return new Map(nodes.map((node) => [lastPathSegment(node.path), node]));
-  }
 }
 
 /** What one log entry did to one service. */
@@ -221,7 +219,7 @@ interface ServiceEvents {
   hasNewSettings: boolean;
 }
 
-export class OmittedInstances {
+export class OmittedInstances implements ServiceIndex {
   readonly #state: Pick<State, 'tree'>;
   /** By the path of the service's node. */
   readonly #services = new Map<string, ServiceOmissions>();
@@ -270,8 +268,8 @@ export class OmittedInstances {
     return name === undefined;
   }
 
-  /** Applies the events of one log entry. `time` is its timestamp. */
-  onApplied(events: readonly TreeEvent[], time: number): void {
+  /** It reads the changed nodes from the tree, because the event of a hidden one is a deletion. */
+  onApplied({ events, time }: AppliedEntry): void {
     if (this.#services.size === 0 && this.#observers.size === 0) return;
     for (const [path, changed] of this.#groupByService(events) ?? []) {
       const service = this.#services.get(path)!;
@@ -295,8 +293,7 @@ export class OmittedInstances {
     }
   }
 
-  /** Drops the index. Must be called when the state machine is replaced. */
-  clear(): void {
+  reset(): void {
     this.#services.clear();
     this.#unusedSince.clear();
     this.#cursors.clear();

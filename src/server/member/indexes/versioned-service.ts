@@ -27,7 +27,6 @@ import {
   type VersionedInstance,
 } from '../../../common/catalog/version-policy.js';
 import { summarizeVersions } from '../../../common/catalog/version-summary.js';
-import { decodeInstance } from '../../../common/codec/instance.js';
 import { LEAVE_REASONS } from '../../../common/codec/leave-reason.js';
 import { isLoss } from '../../../common/model/cluster-events.js';
 import type { Cause } from '../../../common/model/event.js';
@@ -151,8 +150,7 @@ export class VersionedService {
     this.#isInheriting = false;
   }
 
-  setInstance(node: TreeNode, nowMs: number): void {
-    const decoded = decodeInstance(node);
+  setInstance(decoded: Instance | undefined, node: TreeNode, nowMs: number): void {
     if (decoded === undefined) return this.removeInstance(node.path, 'client', nowMs);
     const { id } = decoded;
     const instance = {

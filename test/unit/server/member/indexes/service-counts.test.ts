@@ -4,12 +4,13 @@
  */
 
 import { expect, it } from 'vitest';
-import { encodeInstance } from '../../../../src/common/codec/instance.js';
-import { InstanceCounts } from '../../../../src/server/member/clients/instance-counts.js';
-import { Tree } from '../../../../src/server/state/state-machine.js';
-import { spec } from '../../../support/builders/instance.js';
-import { toServiceData } from '../../../support/builders/release.js';
-import { Driver, register, set } from '../../../support/state/driver.js';
+import { encodeInstance } from '../../../../../src/common/codec/instance.js';
+import { InstanceCounts } from '../../../../../src/server/member/indexes/instance-counts.js';
+import { AppliedEntry } from '../../../../../src/server/member/indexes/service-index.js';
+import { Tree } from '../../../../../src/server/state/state-machine.js';
+import { spec } from '../../../../support/builders/instance.js';
+import { toServiceData } from '../../../../support/builders/release.js';
+import { Driver, register, set } from '../../../../support/state/driver.js';
 
 const ZERO_COUNTS = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0 };
 
@@ -18,7 +19,7 @@ function setUp() {
   const counts = new InstanceCounts(driver);
   const apply = (body: Parameters<Driver['apply']>[0]) => {
     const result = driver.apply(body);
-    counts.onApplied(result.events, driver.time);
+    counts.onApplied(new AppliedEntry(result, driver.time));
     return result;
   };
   return { driver, counts, apply };
@@ -103,7 +104,7 @@ it('cached instance counts are discarded when the state is replaced', () => {
   apply(register('web', 'a', { isStatic: true }));
   counts.getCounts('web');
   driver.tree = new Tree();
-  counts.clear();
+  counts.reset();
   expect(counts.getCounts('web').up).toBe(0);
 });
 

@@ -1,11 +1,12 @@
 /** Tests the health that a member derives from the course of a service's instances. */
 import { expect, test } from 'vitest';
-import { evaluateHealth } from '../../../../src/common/catalog/service-health.js';
-import { encodeInstance } from '../../../../src/common/codec/instance.js';
-import type { CommandBody } from '../../../../src/common/model/command.js';
-import { FIELD_DEFAULTS } from '../../../../src/common/model/instance.js';
-import { InstanceCounts } from '../../../../src/server/member/clients/instance-counts.js';
-import { Driver, register } from '../../../support/state/driver.js';
+import { evaluateHealth } from '../../../../../src/common/catalog/service-health.js';
+import { encodeInstance } from '../../../../../src/common/codec/instance.js';
+import type { CommandBody } from '../../../../../src/common/model/command.js';
+import { FIELD_DEFAULTS } from '../../../../../src/common/model/instance.js';
+import { InstanceCounts } from '../../../../../src/server/member/indexes/instance-counts.js';
+import { AppliedEntry } from '../../../../../src/server/member/indexes/service-index.js';
+import { Driver, register } from '../../../../support/state/driver.js';
 
 const MINUTE_MS = 60_000;
 const NO_CALLS = { requests: 0, failures: 0, windowMs: MINUTE_MS };
@@ -67,7 +68,7 @@ class Service {
   #apply(body: CommandBody, envelope = {}): void {
     const { events, applied } = this.#driver.apply(body, envelope);
     expect(applied!.outcome.type).not.toBe('refused');
-    this.#counts.onApplied(events, this.#driver.time);
+    this.#counts.onApplied(new AppliedEntry({ events }, this.#driver.time));
   }
 }
 

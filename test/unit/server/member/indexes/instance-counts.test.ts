@@ -4,13 +4,14 @@
  */
 
 import { expect, test, vi } from 'vitest';
-import type { CommandBody } from '../../../../src/common/model/command.js';
-import type { CheckStatus } from '../../../../src/common/model/health-check.js';
-import { InstanceCounts } from '../../../../src/server/member/clients/instance-counts.js';
-import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../../src/server/member/limits.js';
-import { countInstances } from '../../../../src/server/member/metrics/scrape-snapshot.js';
-import { bytes, Driver, register } from '../../../support/state/driver.js';
-import { runSteps } from '../../../support/time/steps.js';
+import type { CommandBody } from '../../../../../src/common/model/command.js';
+import type { CheckStatus } from '../../../../../src/common/model/health-check.js';
+import { InstanceCounts } from '../../../../../src/server/member/indexes/instance-counts.js';
+import { AppliedEntry } from '../../../../../src/server/member/indexes/service-index.js';
+import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../../../../../src/server/member/limits.js';
+import { countInstances } from '../../../../../src/server/member/metrics/scrape-snapshot.js';
+import { bytes, Driver, register } from '../../../../support/state/driver.js';
+import { runSteps } from '../../../../support/time/steps.js';
 
 const OTHER_SERVICE_COUNT = 150;
 const LARGE_INSTANCE_COUNT = 2 * INSTANCES_COUNTED_AT_ONCE_MAX + 7;
@@ -37,7 +38,8 @@ test('a large service is counted in steps, and changes between the steps are cou
   const driver = new Driver();
   driver.checksInvariants = false;
   const counts = new InstanceCounts(driver);
-  const apply = (body: CommandBody) => counts.onApplied(driver.apply(body).events, driver.time);
+  const apply = (body: CommandBody) =>
+    counts.onApplied(new AppliedEntry(driver.apply(body), driver.time));
   for (let i = 0; i < LARGE_INSTANCE_COUNT; i++)
     apply(register('web', `m${i}`, { isStatic: true }));
   const children = vi.spyOn(driver.tree, 'children');
@@ -64,7 +66,9 @@ test('a second scrape reads no instance, and reports the changes since the first
   const scrape = () => runSteps(countInstances(() => driver.tree, counts));
   driver.apply(register('web', 'a', { isStatic: true }));
   scrape();
-  counts.onApplied(driver.apply(register('web', 'b', { isStatic: true })).events, driver.time);
+  counts.onApplied(
+    new AppliedEntry(driver.apply(register('web', 'b', { isStatic: true })), driver.time),
+  );
   const children = vi.spyOn(driver.tree, 'children');
   expect(scrape().instances).toEqual([{ service: 'web', state: 'UP', count: 2 }]);
   expect(children.mock.calls.map(([path]) => path)).toEqual(['/services']);
@@ -91,9 +95,9 @@ test('health checks are counted by service and status', () => {
     { service: 'web', status: 'passing', count: 2 },
     { service: 'web', status: 'critical', count: 1 },
   ]);
-  counts.onApplied(registerWith('web', 'c', ['warning']).events, driver.time);
+  counts.onApplied(new AppliedEntry(registerWith('web', 'c', ['warning']), driver.time));
   const { events } = driver.apply({ kind: 'delete', path: '/services/web/a', version: -1 });
-  counts.onApplied(events, driver.time);
+  counts.onApplied(new AppliedEntry({ events }, driver.time));
   expect(counts.getCheckCounts('web')).toEqual({ passing: 1, warning: 1, critical: 0 });
 });
 

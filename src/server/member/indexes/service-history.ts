@@ -4,12 +4,7 @@
  * unchanged service costs nothing, and earlier counts follow from the current one.
  */
 
-import {
-  decodeSpec,
-  isInstancePath,
-  isServicePath,
-  servicePath,
-} from '../../../common/codec/instance.js';
+import { isInstancePath, isServicePath, servicePath } from '../../../common/codec/instance.js';
 import { decodeServiceNode } from '../../../common/codec/service-node.js';
 import {
   type BulkChangeKind,
@@ -31,7 +26,7 @@ import type {
   ServiceHistory,
 } from '../../../common/model/service-history.js';
 import { DEPARTURE_REASONS } from '../../state/departed-instances.js';
-import type { ApplyResult, State } from '../../state/state-machine.js';
+import type { State } from '../../state/state-machine.js';
 import {
   COMMON_ATTRIBUTE_CHARACTERS_MAX,
   COMMON_ATTRIBUTE_DATA_BYTES_MAX,
@@ -40,6 +35,12 @@ import {
   SERVICE_HISTORY_SAMPLE_BYTES,
   SERVICE_HISTORY_SAMPLES_MAX,
 } from '../limits.js';
+import {
+  type AppliedEntry,
+  getPath,
+  type Registration,
+  type ServiceIndex,
+} from './service-index.js';
 
 const BYTES_MAX = SERVICE_HISTORY_ROWS_MAX * SERVICE_HISTORY_ROW_BYTES;
 const MINUTE_MS = 60_000;
@@ -78,7 +79,7 @@ interface MinuteBucket {
   size: number;
 }
 
-export class ServiceHistories {
+export class ServiceHistories implements ServiceIndex {
   readonly #state: State;
   /** Oldest first. */
   #minutes: MinuteBucket[] = [];
@@ -89,37 +90,35 @@ export class ServiceHistories {
     this.#state = state;
   }
 
-  /** Starts the record again from a checkpoint whose last entry has the timestamp `time`. */
   reset(time: number): void {
     this.#minutes = [];
     this.#bytes = 0;
     this.#since = time;
   }
 
-  onApplied({ events, departures }: ApplyResult, time: number): void {
+  onApplied(entry: AppliedEntry): void {
+    const { events, departures, time } = entry;
     for (const event of events) {
-      if (event.type !== 'changed' && isInstancePath(event.path)) this.#recordCount(event, time);
+      if (event.type !== 'changed' && isInstancePath(event.path)) this.#recordCount(event, entry);
       else if (isServicePath(event.path)) this.#recordRollout(event, time);
       else if (event.path.includes('/config/')) this.#recordConfig(event, time);
     }
-    if (departures === undefined) return;
-    for (const { node, departureCause, data } of departures) {
+    for (const departure of departures) {
+      const { node, departureCause } = departure;
       const kind = CHANGE_KIND_BY_REASON[DEPARTURE_REASONS[departureCause.cause]];
       const row = this.#getRow(parentPath(node.path)!, time);
       addChange(row, kind, time);
-      this.#sampleVersion(row, 'earlierVersions', node.path, data);
-      if (kind === 'replaced')
-        this.#sampleVersion(row, 'versions', node.path, this.#state.tree.get(node.path)?.data);
+      this.#sampleVersion(row, 'earlierVersions', departure, entry);
+      const successor = kind === 'replaced' && events.findLast(({ path }) => path === node.path);
+      if (successor) this.#sampleVersion(row, 'versions', successor, entry);
     }
   }
 
-  /** Records how one entry changed the number of UP instances, by service path. */
-  recordUpChanges(changes: ReadonlyMap<string, number>, time: number): void {
-    for (const [path, change] of changes) {
-      const row = this.#getRow(path, time);
-      row.upChange += change;
-      row.lowestUpChange = Math.min(row.lowestUpChange, row.upChange);
-    }
+  /** Records how one entry changed the number of UP instances of the service with this path. */
+  recordUpChange(path: string, change: number, time: number): void {
+    const row = this.#getRow(path, time);
+    row.upChange += change;
+    row.lowestUpChange = Math.min(row.lowestUpChange, row.upChange);
   }
 
   /**
@@ -157,16 +156,15 @@ export class ServiceHistories {
     return root === ROOT ? 0 : (this.#state.tree.stat(root)?.createRevision ?? 0);
   }
 
-  #recordCount(event: TreeEvent, time: number): void {
+  #recordCount(event: TreeEvent, entry: AppliedEntry): void {
+    const { time } = entry;
     const { type, path } = event;
     if (type !== 'created' && type !== 'deleted') return;
     const row = this.#getRow(parentPath(path)!, time);
     row.netChange += type === 'created' ? 1 : -1;
     if (type === 'deleted') return;
     addChange(row, 'joined', time);
-    // Reading the data allocates, and most registrations of a burst are not sampled.
-    if (row.sampleCounts.versions < SERVICE_HISTORY_SAMPLES_MAX)
-      this.#sampleVersion(row, 'versions', path, event.data);
+    this.#sampleVersion(row, 'versions', event, entry);
   }
 
   #recordConfig({ type, path, revision }: TreeEvent, time: number): void {
@@ -211,13 +209,16 @@ export class ServiceHistories {
     this.#grow(bytes);
   }
 
-  #sampleVersion(row: Row, list: VersionList, path: string, data: Uint8Array | undefined): void {
-    if (data === undefined || data.length > COMMON_ATTRIBUTE_DATA_BYTES_MAX) return;
-    if (row.sampleCounts[list]++ >= SERVICE_HISTORY_SAMPLES_MAX) return;
-    const version = decodeSpec('', '', data)?.tags.version;
+  #sampleVersion(row: Row, list: VersionList, source: Registration, entry: AppliedEntry): void {
+    // Reading the data allocates, and most registrations of a burst are not sampled.
+    if (row.sampleCounts[list] >= SERVICE_HISTORY_SAMPLES_MAX) return;
+    if (source.data.length > COMMON_ATTRIBUTE_DATA_BYTES_MAX) return;
+    row.sampleCounts[list]++;
+    const version = entry.getSpec(source)?.tags.version;
     if (!version || version.length > COMMON_ATTRIBUTE_CHARACTERS_MAX) return;
     const isSame = (sample: VersionSample) => sample.version === version;
     if (row.versions.some(isSame) || row[list].some(isSame)) return;
+    const path = getPath(source);
     row[list].push({ version, path });
     this.#grow(SERVICE_HISTORY_SAMPLE_BYTES + path.length + version.length);
   }

@@ -23,6 +23,7 @@ import {
 } from '../../../common/model/instance.js';
 import { hasReason } from '../../../common/model/instance-status.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../../common/model/limits.js';
+import type { TreeNode } from '../../../common/model/node.js';
 import { lastPathSegment, parentPath } from '../../../common/model/path.js';
 import type { HealthReason } from '../../../common/model/service-health.js';
 import type { ServiceHistory } from '../../../common/model/service-history.js';
@@ -30,43 +31,45 @@ import type { State } from '../../state/state-machine.js';
 import type { StateCounts } from '../read-query-types.js';
 import { InstanceLosses } from './instance-losses.js';
 import { OutageHistory, type UpCountChange } from './outage-history.js';
+import type { AppliedEntry, ServiceIndex } from './service-index.js';
+import { ServiceLoader } from './service-loader.js';
 
 const EMPTY_BYTES = new Uint8Array();
 
-export class InstanceCounts {
+/** Receives how one log entry has changed the UP count of a fully counted service. */
+export type UpCountListener = (path: string, change: number, time: number) => void;
+
+export class InstanceCounts implements ServiceIndex {
   readonly #state: State;
+  readonly #onUpChange: UpCountListener | undefined;
   /** The counts of each tracked service, by service path. */
   readonly #countsByPath = new Map<string, HealthCounters>();
   /** The timestamp of the last applied entry. */
   #appliedTime = 0;
 
-  constructor(state: State) {
+  constructor(state: State, onUpChange?: UpCountListener) {
     this.#state = state;
+    this.#onUpChange = onUpChange;
   }
 
-  /**
-   * Updates the counts from applied events. `time` is the timestamp of their log entry. Returns the
-   * change in the UP count of each fully counted service, by service path, if there is any.
-   */
-  onApplied(events: readonly TreeEvent[], time: number): ReadonlyMap<string, number> | undefined {
+  onApplied(entry: AppliedEntry): void {
+    const { events, time } = entry;
     this.#appliedTime = time;
-    if (this.#countsByPath.size === 0) return undefined;
-    let upChanges: Map<string, number> | undefined;
+    if (this.#countsByPath.size === 0) return;
+    const upChanges = new Map<string, number>();
     for (const event of events) {
       if (isInstancePath(event.path)) {
         const path = parentPath(event.path)!;
-        const change = this.#countsByPath.get(path)?.applyEvent(event, time);
-        if (!change) continue;
-        upChanges ??= new Map();
-        upChanges.set(path, (upChanges.get(path) ?? 0) + change);
+        const counts = this.#countsByPath.get(path);
+        const change = counts?.applyEvent(event, entry.getInstance(event), time);
+        if (change) upChanges.set(path, (upChanges.get(path) ?? 0) + change);
       } else if (event.type === 'deleted') this.#countsByPath.delete(event.path);
       else this.#countsByPath.get(event.path)?.setSettings(event.data, time);
     }
-    return upChanges;
+    for (const [path, change] of upChanges) this.#onUpChange?.(path, change, time);
   }
 
-  /** Drops all counts. Called when the state machine is replaced. */
-  clear(): void {
+  reset(): void {
     this.#countsByPath.clear();
   }
 
@@ -112,12 +115,12 @@ export class InstanceCounts {
    * the cost of a large catalog over several event loop iterations.
    */
   advanceCount(service: string, limit: number): number {
-    return this.#advance(service, this.#getOrCreate(service), limit);
+    return this.#advance(this.#getOrCreate(service), limit);
   }
 
   #getOrCount(service: string): HealthCounters {
     const counts = this.#getOrCreate(service);
-    this.#advance(service, counts, Number.POSITIVE_INFINITY);
+    this.#advance(counts);
     return counts;
   }
 
@@ -126,7 +129,7 @@ export class InstanceCounts {
     const cachedCounts = this.#countsByPath.get(path);
     if (cachedCounts !== undefined) return cachedCounts;
     const { tree } = this.#state;
-    const counts = new HealthCounters();
+    const counts = new HealthCounters(new ServiceLoader(tree, path));
     const serviceNode = tree.get(path);
     counts.setSettings(serviceNode?.data ?? EMPTY_BYTES, serviceNode?.stat.modifyTime ?? 0);
     counts.since = Math.max(counts.since, tree.departures(service).at(-1)?.time ?? 0);
@@ -138,20 +141,17 @@ export class InstanceCounts {
   }
 
   /** Events apply to a partial count too. An instance that is seen twice replaces its own entry. */
-  #advance(service: string, counts: HealthCounters, limit: number): number {
-    const { cursor: after } = counts;
-    if (after === undefined) return 0;
-    const request = { after, limit, bytesMax: Number.POSITIVE_INFINITY, withData: true };
-    const { nodes = [], more } = this.#state.tree.children(servicePath(service), request) ?? {};
+  #advance(counts: HealthCounters, limit?: number): number {
+    if (counts.loader.isDone) return 0;
+    const nodes = counts.loader.take(limit);
     for (const node of nodes) {
       if (!isInstancePath(node.path)) continue;
-      const entry = toInstanceEntry(node);
+      const entry = toInstanceEntry(decodeInstance(node), node);
       counts.set(lastPathSegment(node.path), entry);
       counts.since = Math.max(counts.since, node.stat.modifyTime, entry?.since ?? 0);
       counts.upChangeTime = Math.max(counts.upChangeTime, entry?.since || node.stat.modifyTime);
     }
     counts.countedSince = this.#appliedTime;
-    counts.cursor = more ? lastPathSegment(nodes.at(-1)!.path) : undefined;
     return nodes.length;
   }
 }
@@ -169,8 +169,8 @@ class HealthCounters implements StateCounts {
   upChangeTime = 0;
   /** The timestamp of the last entry before the initial count was complete. */
   countedSince = 0;
-  /** The last instance ID that the initial count has read, or undefined once it is complete. */
-  cursor: string | undefined = '';
+  /** Reads the instances for the initial count. */
+  readonly loader: ServiceLoader;
   readonly #entries = new Map<string, InstanceEntry>();
   #expected = 0;
   #hasVersionShortage = false;
@@ -195,6 +195,10 @@ class HealthCounters implements StateCounts {
   /** When the latest departed instances were created, by create revision. */
   readonly #departedCreateTimes = new Map<Revision, number>();
   readonly #outages = new OutageHistory();
+
+  constructor(loader: ServiceLoader) {
+    this.loader = loader;
+  }
 
   primaryInput(
     hasRecord: boolean,
@@ -269,9 +273,9 @@ class HealthCounters implements StateCounts {
   }
 
   /** Returns the change in the UP count, or 0 during the initial count. */
-  applyEvent(event: TreeEvent, time: number): number {
+  applyEvent(event: TreeEvent, instance: Instance | undefined, time: number): number {
     const { up } = this;
-    const entry = event.type === 'deleted' ? undefined : toInstanceEntry(event, time);
+    const entry = toInstanceEntry(instance, event, time);
     const id = lastPathSegment(event.path);
     const previous = this.#entries.get(id);
     this.#recordChangeTimes(previous, entry, time);
@@ -279,7 +283,7 @@ class HealthCounters implements StateCounts {
     if (this.set(id, entry)) this.since = time;
     if (this.up === up) return 0;
     this.upChangeTime = time;
-    if (this.cursor !== undefined) return 0;
+    if (!this.loader.isDone) return 0;
     const kind = this.up > up ? 'started' : classifyUpLoss(entry, event.cause);
     this.#outages.record({ up: this.up, expected: this.#expected, kind, time });
     return this.up - up;
@@ -295,7 +299,7 @@ class HealthCounters implements StateCounts {
     after: InstanceEntry | undefined,
     time: number,
   ): void {
-    if (this.cursor !== undefined) return;
+    if (!this.loader.isDone) return;
     this.#claimChangeTime ??= this.since;
     this.#failoverChangeTime ??= this.since;
     if (before?.claim !== after?.claim || !before?.isPinned !== !after?.isPinned)
@@ -365,10 +369,10 @@ export const COUNTER_BY_STATE = {
  * instance.
  */
 function toInstanceEntry(
-  node: Parameters<typeof decodeInstance>[0],
+  instance: Instance | undefined,
+  node: TreeNode,
   eventTime?: number,
 ): InstanceEntry | undefined {
-  const instance = decodeInstance(node);
   if (instance === undefined) return undefined;
   const { createRevision } = instance;
   return {
