@@ -55,7 +55,10 @@ export class LagMeter {
     // A poller that cannot be measured may be the slowest.
     const intervalMs = this.#byProgram.record(key, nowMs) ?? DRAIN_WAIT_MS_MAX;
     const onConnectionMs = connection && this.#getPollTimes(connection).record(key, nowMs);
-    return Math.ceil(Math.max(minLagMs, intervalMs, onConnectionMs ?? 0));
+    const longestMs = Math.ceil(Math.max(intervalMs, onConnectionMs ?? 0));
+    // Like a notification, the next response must reach the poller, and its last call the server.
+    const lagMs = longestMs > DRAIN_WAIT_MS_MIN ? longestMs + DRAIN_WAIT_MS_MIN : 0;
+    return Math.max(minLagMs, lagMs);
   }
 
   #getPollTimes(connection: object): PollTimes {

@@ -87,8 +87,9 @@ test.each([
       // The clocks also run in real time, which adds to the interval.
       const elapsedMs = Math.ceil(server.time.nowMs() - startMs);
       const getWaitMs = () => getDrainWaitMs(member.owner, service);
-      await poll(getWaitMs).toBeGreaterThanOrEqual(Math.min(intervalMs, DRAIN_WAIT_MS_MAX));
-      expect(await getWaitMs()).toBeLessThanOrEqual(Math.min(elapsedMs, DRAIN_WAIT_MS_MAX));
+      const toWaitMs = (ms: number) => Math.min(ms + DRAIN_WAIT_MS_MIN, DRAIN_WAIT_MS_MAX);
+      await poll(getWaitMs).toBeGreaterThanOrEqual(toWaitMs(intervalMs));
+      expect(await getWaitMs()).toBeLessThanOrEqual(toWaitMs(elapsedMs));
     }
     expect(await getDrainWaitMs(member.owner, 'unused')).toBe(DRAIN_WAIT_MS_MIN);
   },

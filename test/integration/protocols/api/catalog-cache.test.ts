@@ -229,7 +229,7 @@ test('the polling interval is measured per client, even when several clients pol
     );
     nowMs += 5_000;
   }
-  expect(drainWaits.get('/', 'web').waitMs).toBe(10_000);
+  expect(drainWaits.get('/', 'web').waitMs).toBe(10_250);
   // The member's own catalog reads must not count as client polls. Otherwise, the reads made for
   // each Consul API heartbeat would lengthen the shutdown delay of every instance to that heartbeat
   // interval.

@@ -66,14 +66,20 @@ test.each([
     poll({ connection });
     if (clock.ms % 3_000 === 0) poll(...slow);
   }
-  expect(getWaitMs()).toBe(3_000);
+  expect(getWaitMs()).toBe(3_250);
+});
+
+test('a poller that has read just before a drain has 250 ms to act on its next response', () => {
+  const { clock, poll, getWaitMs } = createMember();
+  for (clock.ms of [0, 1_000, 2_000]) poll();
+  expect(getWaitMs()).toBe(1_250);
 });
 
 test('a poller that connects anew for each read is measured, and named without its credentials', () => {
   const { clock, waits, poll } = createMember();
   for (clock.ms of [0, 4_000]) poll({ connection: {}, userAgent: 'curl/8' });
   const cause = 'REST client at 10.0.0.1 (curl/8)';
-  expect(waits.get(ROOT, 'web')).toEqual({ waitMs: 4_000, cause });
+  expect(waits.get(ROOT, 'web')).toEqual({ waitMs: 4_250, cause });
 });
 
 test('the setting is a floor, also above the longest wait that a reader can cause', () => {
