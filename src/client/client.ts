@@ -170,6 +170,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       ...this.#context,
       clientState: clientState.state,
       disconnectError: clientState.disconnectError,
+      haveAllEndpointsFailed: () => clientState.haveAllEndpointsFailed,
       fetchCluster: (options) => this.#fetchClusterAddresses(options),
       closeSignal: this.#closeController.signal,
       checkOpen: (signal) => this.#checkOpen(signal),

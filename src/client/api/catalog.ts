@@ -308,6 +308,12 @@ export interface Registration extends AsyncDisposable {
    */
   closeAsLost(failure: string): Promise<void>;
   /**
+   * Sets the instance to DRAINING, and waits until its callers know. Resolves with the error if the
+   * cluster has not confirmed the state.
+   * @internal
+   */
+  announceDrain(): Promise<RollcallError | undefined>;
+  /**
    * Calls the listener whenever the cluster waits for a new run of the checks, also if it does now.
    * @internal
    */

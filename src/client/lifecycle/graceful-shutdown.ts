@@ -20,7 +20,7 @@ export interface ShutdownParticipant {
    * Announces that the server is draining. Resolves, in bounded time, when callers have been
    * notified or cannot be.
    */
-  announceDraining(): Promise<void>;
+  announceDraining(): Promise<unknown>;
   /** Deregisters the instance, so that no more callers are routed to it. */
   remove(): Promise<void>;
   /** Time that active requests get to finish. The longest of all participants applies. */

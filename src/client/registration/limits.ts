@@ -7,9 +7,16 @@
 export const WAITING_CALLS_MAX = 1024;
 
 /**
+ * Maximum time that a server waits for the cluster to confirm that it is draining. Callers keep
+ * calling until then, so it outlasts a stalled member or an election. It stays below the 5 s that
+ * an application must allow for a shutdown.
+ */
+export const DRAIN_WRITE_MS_MAX = 3_000;
+
+/**
  * Time that active requests get to finish during a shutdown, before they are aborted. Closing
- * the listener takes up to 2 s unless callers poll, and the application's hooks must still run
- * before Docker kills the container after 10 s.
+ * the listener takes under a second unless callers poll, and the application's hooks must still
+ * run before Docker kills the container after 10 s.
  */
 export const SHUTDOWN_TIMEOUT_MS_DEFAULT = 7_000;
 

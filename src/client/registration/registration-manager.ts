@@ -41,6 +41,7 @@ export interface RegistrationsDeps extends ShutdownManagerDeps {
   readonly zone: string | undefined;
   readonly clientState: ObservableValue<api.ClientState>;
   readonly disconnectError: ObservableValue<RollcallError | undefined>;
+  readonly haveAllEndpointsFailed: () => boolean;
   readonly fetchCluster: FetchClusterAddresses;
   /** The client's own connection, used for static instances, which belong to no session. */
   readonly connection: Connection;
@@ -258,7 +259,7 @@ export class Registrations {
     options: api.RegisterOptions,
     { fields, defaults, server, boundAddress }: ResolvedTarget,
   ): RegistrationDeps {
-    const { time, random, log, clientState, disconnectError } = this.#deps;
+    const { time, random, log, clientState, disconnectError, haveAllEndpointsFailed } = this.#deps;
     const clientConnection = this.#deps.connection;
     const { sessionTimeoutMs: timeoutMs = SESSION_TIMEOUT_MS_DEFAULT } = options;
     const { graceMs = SESSION_GRACE_MS_DEFAULT, static: isStatic } = options;
@@ -276,6 +277,7 @@ export class Registrations {
       log,
       defaults,
       disconnectError,
+      haveAllEndpointsFailed,
       detectedAddress: new DetectedAddress(addressDeps),
       acquireConnection: () =>
         isStatic === true ? clientConnection : this.#pool.acquire(timeoutMs, graceMs),

@@ -41,8 +41,9 @@ import {
   withCheckResult,
   withPatch,
 } from './desired-state.js';
-import { type ClaimOptions, DEREGISTER_TIMEOUT_MS, IdClaim, waitForRollback } from './id-claim.js';
+import { type ClaimOptions, IdClaim, waitForRollback } from './id-claim.js';
 import { type InstanceWrite, rebuildInstance } from './instance-writes.js';
+import { DRAIN_WRITE_MS_MAX } from './limits.js';
 import { type InstanceNodeListener, InstanceNodeWatch } from './node-watch.js';
 import { type Attempt, type Change, PendingChanges } from './pending-changes.js';
 import type { GetCallOptions } from './resumable-session.js';
@@ -63,6 +64,8 @@ export interface RegistrationDeps {
   readonly registrations: Iterable<ServiceRegistration>;
   /** The last connection error while no member is reachable. */
   readonly disconnectError: ObservableValue<RollcallError | undefined>;
+  /** False during a failover, while another member may still respond. */
+  readonly haveAllEndpointsFailed: () => boolean;
   readonly log: api.ClientLogger;
   readonly defaults: FieldDefaults;
   /** Supplies the address while the desired state has none. */
@@ -259,23 +262,22 @@ export class ServiceRegistration implements api.Registration {
     return this.#deps.shutDown(this);
   }
 
-  /**
-   * Sets the instance to DRAINING and waits for clients to be notified. It waits only briefly if
-   * the cluster is unreachable.
-   */
-  async announceDrain(): Promise<void> {
-    if (this.#isEnded) return;
+  async announceDrain(): Promise<RollcallError | undefined> {
     // An instance that is not registered has no callers, and must not appear now.
-    if (this.#registered === undefined || this.state === 'REPLACED') return this.close();
-    const isDisconnected = this.#deps.disconnectError.value !== undefined;
-    const timeoutMs = isDisconnected ? DRAIN_WAIT_MS_MIN : DEREGISTER_TIMEOUT_MS;
+    if (this.#registered === undefined || this.state === 'REPLACED')
+      return void (await this.close());
+    if (this.#isEnded && this.state !== 'DEREGISTERED') return undefined;
+    const timeoutMs = this.#deps.haveAllEndpointsFailed() ? DRAIN_WAIT_MS_MIN : DRAIN_WRITE_MS_MAX;
+    let failure: RollcallError | undefined;
     try {
       await this.setState('DRAINING', { timeoutMs });
     } catch (error) {
       if (!isRollcallError(error)) throw error;
-      // The write may have been applied, or the instance removed. Clients need time to learn either.
+      failure = error;
     }
+    // A failed write may have been applied, or the instance removed. Callers must learn of either.
     await sleep(this.#deps.time, this.drainWaitMs);
+    return failure;
   }
 
   /**

@@ -25,6 +25,8 @@ import { type Process, Processes } from '../../support/system/processes.js';
  * takes to deliver a change, so a test can tell whether a drain waited for the polling client.
  */
 const POLL_INTERVAL_MS = 2_000;
+/** How long a member stalls, as on an overloaded machine. */
+const PAUSE_MS = 1_250;
 const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
 /**
  * Signals that a server may handle itself: to reload, reopen its log, add a worker or dump its
@@ -50,11 +52,12 @@ const PRINT_ODD_ENVIRONMENT = ['printenv', ...Object.keys(ODD_ENVIRONMENT)];
 
 const processes = new Processes();
 let closeCluster: () => Promise<void>;
+let cluster: ProcessCluster;
 let client: Client;
 let httpAddress: string;
 
 beforeAll(async () => {
-  const cluster = await ProcessCluster.start({
+  cluster = await ProcessCluster.start({
     members: 1,
     onEnd: (close) => (closeCluster = close),
   });
@@ -145,6 +148,23 @@ describe('signals', () => {
     const drainsAtMs = performance.now();
     await registrar.ended;
     expect(performance.now() - drainsAtMs).toBeGreaterThan(POLL_INTERVAL_MS / 2);
+  });
+
+  it('on SIGTERM, `register` waits for callers even if the cluster takes over a second to confirm the drain', async () => {
+    const registrar = wrap('slow', 'node', '-e', SERVER_SCRIPT);
+    await expect.poll(() => getInstanceState('slow'), POLL_OPTIONS).toBe('UP');
+    const [{ port }] = (await client.instances('slow')).instances;
+    await processes.start('services', 'set', 'slow', '--min-drain-wait', '10m').ended;
+    cluster.signal('r1', 'SIGSTOP');
+    onTestFinished(() => cluster.signal('r1', 'SIGCONT'));
+    registrar.kill('SIGTERM');
+    await registrar.until(({ err }) => /draining/.exec(err)?.[0]);
+    await sleep(PAUSE_MS);
+    cluster.signal('r1', 'SIGCONT');
+    await expect.poll(() => getInstanceState('slow'), POLL_OPTIONS).not.toBe('UP');
+    expect(await acceptsConnections(port), registrar.err).toBe(true);
+    registrar.kill('SIGTERM');
+    await registrar.ended;
   });
 
   it('SIGTSTP stops `register`, the wrapped program and its children, until SIGCONT or its end', async () => {

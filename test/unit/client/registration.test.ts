@@ -7,8 +7,7 @@ import { Connection } from '../../../src/client/core/connection.js';
 import { systemEntropy } from '../../../src/client/core/entropy.js';
 import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { DetectedAddress } from '../../../src/client/registration/address/address-detector.js';
-import { DEREGISTER_TIMEOUT_MS } from '../../../src/client/registration/id-claim.js';
-import { WAITING_CALLS_MAX } from '../../../src/client/registration/limits.js';
+import { DRAIN_WRITE_MS_MAX, WAITING_CALLS_MAX } from '../../../src/client/registration/limits.js';
 import { ServiceRegistration } from '../../../src/client/registration/registration.js';
 import { SessionPool } from '../../../src/client/registration/registration-manager.js';
 import { initialEpoch } from '../../../src/common/model/cluster-epoch.js';
@@ -56,6 +55,7 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
       onEnded: () => undefined,
       registrations: [],
       disconnectError: links.disconnectError,
+      haveAllEndpointsFailed: () => links.haveAllEndpointsFailed,
       defaults: FIELD_DEFAULTS,
       // Every instance of these tests has an explicit address.
       detectedAddress: new DetectedAddress(undefined as never),
@@ -682,11 +682,55 @@ test('the state stream reports a lost connection before the session is suspended
   expect(statuses.at(-1)).toBe('REGISTERED');
 });
 
-test('a drain waits for callers even if its write times out, because it may have been applied', async () => {
-  const { cluster, time, registration } = await setUpRegistered();
-  cluster.member(A).isHung = true;
-  const startMs = time.nowMs();
-  const ended = registration.announceDrain().then(() => time.nowMs());
-  await time.advance(5_000);
-  expect((await ended) - startMs).toBe(DEREGISTER_TIMEOUT_MS + registration.drainWaitMs);
+describe('a drain', () => {
+  async function setUpDrain(endpoints = [A]) {
+    const { cluster, time, register } = setUpPool(endpoints);
+    const registration = register();
+    await Promise.all([registration.start({}), time.advance(10)]);
+    const drain = async () => {
+      const startMs = time.nowMs();
+      const error = await registration.announceDrain();
+      return { code: error?.code, elapsedMs: time.nowMs() - startMs };
+    };
+    return { cluster, time, drain };
+  }
+
+  test('begins its wait for callers only when a stalled member has confirmed it', async () => {
+    const { cluster, time, drain } = await setUpDrain();
+    cluster.member(A).isHung = true;
+    const result = drain();
+    await time.advance(2_000);
+    cluster.member(A).isHung = false;
+    await time.advance(5_000);
+    expect((await result).elapsedMs).toBeGreaterThanOrEqual(2_250);
+    expect((await result).code).toBeUndefined();
+  });
+
+  test('during a failover waits for the next member', async () => {
+    const { cluster, time, drain } = await setUpDrain([A, B]);
+    cluster.member(B).isHung = true;
+    cluster.member(A).crash();
+    await time.advance(10);
+    const result = drain();
+    await time.advance(1_000);
+    cluster.member(B).isHung = false;
+    await time.advance(5_000);
+    expect((await result).elapsedMs).toBeGreaterThanOrEqual(1_250);
+    expect((await result).code).toBeUndefined();
+  });
+
+  test('waits for callers even if its write times out, because it may have been applied', async () => {
+    const { cluster, time, drain } = await setUpDrain();
+    cluster.member(A).isHung = true;
+    const [result] = await Promise.all([drain(), time.advance(10_000)]);
+    expect(result).toEqual({ code: 'TIMEOUT', elapsedMs: DRAIN_WRITE_MS_MAX + 250 });
+  });
+
+  test('is brief if every member is known to be unreachable', async () => {
+    const { cluster, time, drain } = await setUpDrain();
+    cluster.member(A).crash();
+    await time.advance(1_000);
+    const [result] = await Promise.all([drain(), time.advance(10_000)]);
+    expect(result).toEqual({ code: 'TIMEOUT', elapsedMs: 500 });
+  });
 });

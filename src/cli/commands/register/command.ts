@@ -249,10 +249,6 @@ function describeRegistered({ service, id, instance, revision }: Registration): 
  * the start; an unresponsive cluster does not.
  */
 const INITIAL_RESPONSE_MS = 1_000;
-/**
- * Maximum time that an unresponsive cluster can delay forwarding a termination signal to COMMAND.
- */
-const DRAIN_MS_MAX = 1_000;
 
 /**
  * Runs COMMAND regardless of cluster availability, and registers it as soon as the cluster
@@ -304,7 +300,8 @@ async function runAndRegister(
     beforeTerminate: async (signal) => {
       note(`rollcall: ${service}: ${signal}: draining`);
       doneController.abort();
-      await drain(registration);
+      const error = await registration.announceDrain();
+      if (error) logRegistration(registration, `could not be marked as DRAINING: ${error.message}`);
     },
   });
   const hasCrashed = programExit.code !== 0 && !doneController.signal.aborted;
@@ -351,23 +348,6 @@ async function awaitFirstAttempt(registration: Registration): Promise<void> {
         log('registration was rejected: serving without it', reason);
     });
   }
-}
-
-/**
- * Marks the instance as DRAINING, then waits for the delay that the cluster specifies, so that
- * clients that poll the catalog notice before the server stops.
- */
-async function drain(registration: Registration): Promise<void> {
-  if (registration.revision === 0 || registration.state === 'REPLACED')
-    return deregisterWithTimeout(registration);
-  try {
-    await registration.setState('DRAINING', { timeoutMs: DRAIN_MS_MAX });
-  } catch (error) {
-    logRegistration(registration, `could not be marked as DRAINING: ${(error as Error).message}`);
-    // Callers of an instance that has just been deregistered still need time to be notified.
-    if (!registration.signal.aborted && !isRollcallError(error, 'REPLACED')) return;
-  }
-  await sleep(registration.drainWaitMs);
 }
 
 /** Maximum time that an unresponsive cluster can delay the exit after a crash. */
