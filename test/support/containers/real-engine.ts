@@ -33,7 +33,7 @@ cgroup_manager = "cgroupfs"
 runtime = "runc"`;
 const INIT = `for dir in /run /var/lib /dev/shm; do mount -t tmpfs none $dir || exit; done
 mkdir -p /run/image/bin && cp /bin/busybox /run/image/bin && /run/image/bin/busybox --install /run/image/bin
-echo hello >/run/image/index.html; echo ready; sleep 900 & wait`;
+echo hello >/run/image/index.html; echo ready; sleep 3600 & wait`;
 
 export function describeMissingEngine(name: EngineName): string | undefined {
   const fails = (script: string) => spawnSync('sh', ['-c', script]).status !== 0;
