@@ -1,10 +1,18 @@
 /**
  * Graceful shutdown of an application server, whether it is triggered by the application, a
- * framework, another signal handler or Rollcall. Callers are notified first, and the server keeps
- * accepting requests until they have been. It then stops listening, and deregisters when its last
- * connection closes or shortly afterwards. Runs only once.
+ * framework, another signal handler or Rollcall. It runs once, in this order:
+ *
+ * 1. Responses begin to signal that their connection will close (`ServerDrainer.begin`).
+ * 2. Every registration becomes DRAINING and waits for its callers. The server still accepts
+ *    requests, and the application's calls that would close it are deferred.
+ * 3. The server accepts its listen backlog, and stops listening (`ServerDrainer.finish`). It stops
+ *    earlier only if another server in this process needs the port.
+ * 4. The registrations are removed when the last connection has closed, or after one second.
+ * 5. The framework that owns the server closes, once the last request has been served.
+ *
+ * A close by the application runs steps 1 to 4. `end` also runs step 5, and destroys the
+ * connections that are still open when the timeout has passed since step 3.
  */
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Time } from '../../common/lib/environment.js';
 import { systemTime } from '../../common/lib/time/system-clock.js';
 import { startTimer, withTimeout } from '../../common/lib/time/timeout.js';
@@ -179,117 +187,4 @@ export class GracefulShutdown {
     this.#finished ??= this.#drainer.finish(DRAIN_WAIT_MS_MIN, resolve).finally(resolve);
     return this.#finished;
   }
-}
-
-const LISTEN_CHANNEL = 'tracing:net.server.listen:asyncStart';
-
-/**
- * Calls `listener` just before another server in this process tries to listen on `port`. If the
- * listener frees the port synchronously, that server can bind it. Returns a function that
- * unsubscribes.
- */
-export function onPortRequested(port: number, listener: () => void): () => void {
-  const onMessage = (message: unknown): void => {
-    const { options } = message as { readonly options: { readonly port?: unknown } };
-    if (Number(options.port) === port) listener();
-  };
-  subscribe(LISTEN_CHANNEL, onMessage);
-  return () => void unsubscribe(LISTEN_CHANNEL, onMessage);
-}
-
-/**
- * Intercepts the application's calls that would close a server, and defers them until the server's
- * clients know that it is draining. Callbacks passed to those calls run only after the server is
- * deregistered.
- */
-
-export class DeferredCalls {
-  readonly #target: object;
-  readonly #deregistered: Promise<void>;
-  #undo: (() => void)[] = [];
-  #calls: (() => void)[] = [];
-
-  /**
-   * `deregistered` resolves when the server has been deregistered. No callback of a deferred call
-   * runs before that.
-   */
-  constructor(target: object, deregistered: Promise<void>) {
-    this.#target = target;
-    this.#deregistered = deregistered;
-  }
-
-  /**
-   * Intercepts the method `name`. Calls for which `shouldDefer` returns true are queued, and
-   * `onDeferred` is called after each.
-   */
-  defer(
-    name: string,
-    onDeferred: () => void = () => undefined,
-    shouldDefer = (..._: unknown[]) => true,
-  ): void {
-    if (!(name in this.#target)) return;
-    const undo = intercept(this.#target, name, (callOriginal, args) => {
-      if (!shouldDefer(...args)) return callOriginal(...args);
-      this.#calls.push(() => void callOriginal(...args.map((arg) => this.#delayCallback(arg))));
-      onDeferred();
-      return this.#target;
-    });
-    this.#undo.push(undo);
-  }
-
-  /** Runs the deferred calls in order. Returns false if there were none. */
-  release(): boolean {
-    this.detach();
-    const calls = this.#calls;
-    this.#calls = [];
-    for (const call of calls) call();
-    return calls.length > 0;
-  }
-
-  /** Stops intercepting calls. */
-  detach(): void {
-    for (const undo of this.#undo.splice(0)) undo();
-  }
-
-  #delayCallback(arg: unknown): unknown {
-    if (typeof arg !== 'function') return arg;
-    return (...callbackArgs: unknown[]) => {
-      void this.#deregistered.then(() => Reflect.apply(arg, this.#target, callbackArgs));
-    };
-  }
-}
-
-/**
- * A method of a third-party object that is temporarily monkey-patched. Other code may patch it too,
- * before or after us.
- */
-
-type Method = (...args: unknown[]) => unknown;
-
-/** Replacement for an intercepted method. `callOriginal` invokes the original method. */
-type Interceptor = (callOriginal: Method, args: unknown[]) => unknown;
-
-/** Monkey-patches a method of `target`. Returns a function that restores the original behavior. */
-export function intercept(target: object, name: string, interceptor: Interceptor): () => void {
-  const ownDescriptor = Object.getOwnPropertyDescriptor(target, name);
-  const originalMethod = Reflect.get(target, name) as Method;
-  let isRemoved = false;
-  function method(this: unknown, ...args: unknown[]): unknown {
-    const callOriginal: Method = (...forwardedArgs) =>
-      Reflect.apply(originalMethod, this, forwardedArgs);
-    return isRemoved ? callOriginal(...args) : interceptor(callOriginal, args);
-  }
-  const property = { value: method, configurable: true, writable: true };
-  Object.defineProperty(target, name, {
-    ...property,
-    enumerable: ownDescriptor?.enumerable === true,
-  });
-  return () => {
-    isRemoved = true;
-    // Other code has patched the method on top of this patch. Restoring the original would remove
-    // that patch too, so leave this one in place as a pass-through.
-    if (Reflect.get(target, name) !== method) return;
-    if (ownDescriptor === undefined) Reflect.deleteProperty(target, name);
-    else Object.defineProperty(target, name, ownDescriptor);
-  };
 }

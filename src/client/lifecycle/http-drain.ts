@@ -9,7 +9,7 @@ import { Server as SecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { type TLSSocket, Server as TlsServer } from 'node:tls';
 import { IS_BUN } from '../../common/lib/runtime.js';
-import { intercept } from './graceful-shutdown.js';
+import { intercept } from './intercept.js';
 import { DRAIN_IDLE_MS_MAX } from './limits.js';
 
 /** Capture the real timers, in case a test installs fake ones later. */

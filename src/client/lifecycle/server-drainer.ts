@@ -7,15 +7,15 @@ import { subscribe } from 'node:diagnostics_channel';
 import type { Http2Server, ServerHttp2Session } from 'node:http2';
 import type { Server as SecureServer } from 'node:https';
 import { Server as TlsServer } from 'node:tls';
+import { DeferredCalls } from './deferred-calls.js';
 import {
-  DeferredCalls,
   GracefulShutdown,
-  intercept,
-  onPortRequested,
   type ServerDrainer,
   type ServerDrainerHooks,
 } from './graceful-shutdown.js';
 import { HttpDrain, isHttpServer } from './http-drain.js';
+import { intercept } from './intercept.js';
+import { onPortRequested } from './port-requests.js';
 
 /** One shutdown per server, however many service names it is registered under. */
 const shutdownsByServer = new WeakMap<object, GracefulShutdown>();

@@ -5,13 +5,13 @@
 import type { ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
 import { check } from '../../../common/model/check-options.js';
 import type { InstanceTarget } from '../../index.js';
+import { DeferredCalls } from '../../lifecycle/deferred-calls.js';
 import {
-  DeferredCalls,
   GracefulShutdown,
-  onPortRequested,
   type ServerDrainer,
   type ServerDrainerHooks,
 } from '../../lifecycle/graceful-shutdown.js';
+import { onPortRequested } from '../../lifecycle/port-requests.js';
 import { SERVER_ADAPTER, type ServerAdapter } from '../../lifecycle/server-adapter.js';
 
 /** A `Server` of any copy of `@grpc/grpc-js` 1.10 or later. */

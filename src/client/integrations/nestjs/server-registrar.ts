@@ -10,7 +10,7 @@ import { Logger } from '@nestjs/common';
 import type { HttpAdapterHost, ModulesContainer } from '@nestjs/core';
 import { check } from '../../../common/model/check-options.js';
 import type { Client, Registration } from '../../index.js';
-import { intercept } from '../../lifecycle/graceful-shutdown.js';
+import { intercept } from '../../lifecycle/intercept.js';
 import { findGracefulShutdown } from '../../lifecycle/server-drainer.js';
 import { createGrpcTarget, type GrpcServerLike } from '../grpc/server-target.js';
 import type { RollcallModuleOptions } from './options.js';

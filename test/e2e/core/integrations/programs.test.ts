@@ -54,7 +54,14 @@ test.each([
     const serverModulePattern = /\/dist\/(client(?!\/integrations)|server|cli)\//;
     // `createGrpcTarget` takes part in the shutdown sequence, which does not load the client.
     const needed = entry.endsWith('/grpc')
-      ? ['graceful-shutdown.js', 'limits.js', 'server-adapter.js']
+      ? [
+          'deferred-calls.js',
+          'graceful-shutdown.js',
+          'intercept.js',
+          'limits.js',
+          'port-requests.js',
+          'server-adapter.js',
+        ]
       : [];
     const found = loaded.filter(
       (url) => unneededPattern.test(url) || serverModulePattern.test(url),
