@@ -118,7 +118,8 @@ export class Network {
     const envoyFile = this.write('envoy.json', await this.run('xds bootstrap --envoy'));
     this.exec('client', [...envoy, '-c', envoyFile, '--disable-hot-restart', '--concurrency', '1']);
     const bootstrap = `GRPC_XDS_BOOTSTRAP=${this.write('xds.json', await this.run('xds bootstrap'))}`;
-    this.exec('client', ['env', bootstrap, ...grpcClient, 'rpc', `${RATE}`, '5s']);
+    const grpcArgs = ['-running-time', 'rpc', `${RATE}`, '5s'];
+    this.exec('client', ['env', bootstrap, ...grpcClient, ...grpcArgs]);
 
     const startCalling = (host: Host, ports: Readonly<Record<string, number>>) => {
       const args = Object.entries(ports).map(

@@ -5,9 +5,11 @@
  */
 import { lookup } from 'node:dns/promises';
 import { get } from 'node:http';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../../dist/client/index.js';
 
 const TIMEOUT_MS = 5_000;
+const TIMEOUT_STEPS = 20;
 const DOMAIN = 'rollcall.internal';
 
 const [rate, ...args] = process.argv.slice(2);
@@ -28,9 +30,22 @@ const CALLERS = {
   getaddrinfo: async (options, host) => request({ ...options, host: (await lookup(host)).address }),
 };
 
+/**
+ * Returns a signal that aborts when this process has run for `TIMEOUT_MS`. If it gets no CPU for
+ * longer than that, one timer would fail the calls whose responses are waiting to be read.
+ */
+function startTimeout() {
+  const controller = new AbortController();
+  void (async () => {
+    for (let step = 0; step < TIMEOUT_STEPS; step++) await sleep(TIMEOUT_MS / TIMEOUT_STEPS);
+    controller.abort();
+  })();
+  return controller.signal;
+}
+
 async function call(name, service, port) {
   const send = CALLERS[name.split('-')[0]] ?? request;
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const signal = startTimeout();
   const options = { host: '127.0.0.1', port, path: `/${name}`, headers: { host: service }, signal };
   const result = await send(options, `${service}.${DOMAIN}`).then(
     (response) => response.resume().statusCode,

@@ -1,10 +1,12 @@
 // Command load calls services through xDS at a constant rate. Its arguments are triples of a service,
 // its calls per second and their timeout. Its input and output are those of ../../../rollouts/callers.mjs.
+// With -running-time before them, a timeout excludes the time for which this process gets no CPU.
 package main
 
 import (
 	"bufio"
 	"context"
+	"flag"
 	"fmt"
 	"log"
 	"os"
@@ -17,8 +19,26 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
+const timeoutSteps = 20
+
+var countsRunningTime = flag.Bool("running-time", false, "exclude pauses of this process from timeouts")
+
+func startTimeout(timeout time.Duration) (context.Context, context.CancelFunc) {
+	if !*countsRunningTime {
+		return context.WithTimeout(context.Background(), timeout)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer cancel()
+		for step := 0; step < timeoutSteps && ctx.Err() == nil; step++ {
+			time.Sleep(timeout / timeoutSteps)
+		}
+	}()
+	return ctx, cancel
+}
+
 func call(service string, conn *grpc.ClientConn, timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := startTimeout(timeout)
 	defer cancel()
 	var version wrapperspb.StringValue
 	if err := conn.Invoke(ctx, "/test.Backend/GetVersion", wrapperspb.String(""), &version); err != nil {
@@ -38,14 +58,16 @@ func callOnEachTick(service string, ticker *time.Ticker, timeout time.Duration) 
 }
 
 func main() {
+	flag.Parse()
+	args := flag.Args()
 	tickers := map[string]*time.Ticker{}
-	for i := 1; i < len(os.Args); i += 3 {
-		service := os.Args[i]
-		rate, err := strconv.Atoi(os.Args[i+1])
+	for i := 0; i < len(args); i += 3 {
+		service := args[i]
+		rate, err := strconv.Atoi(args[i+1])
 		if err != nil {
 			log.Fatal(err)
 		}
-		timeout, err := time.ParseDuration(os.Args[i+2])
+		timeout, err := time.ParseDuration(args[i+2])
 		if err != nil {
 			log.Fatal(err)
 		}
