@@ -70,6 +70,7 @@ export class Agent {
   readonly #catalog: AgentCatalog;
   readonly #fixedPorts: FixedPorts;
   readonly #listeners: Listener[] = [];
+  readonly #dnsListeners: Listener[] = [];
   readonly #configErrors: Gauge;
   readonly #problems: ProblemMonitor;
   #network: AddressDeps | undefined;
@@ -169,6 +170,8 @@ export class Agent {
       this.#context.inheritedSockets?.stop();
       const listeners = [...this.#listeners, this.#fixedPorts];
       await Promise.all(listeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)));
+      // DNS has no requests to finish, and its clients would go without it in the meantime.
+      await Promise.all(this.#dnsListeners.map((listener) => listener.close(CLOSE_TIMEOUT_MS)));
       this.#containers?.close();
       await this.#registry.close();
       await this.#catalog.close();
@@ -250,11 +253,11 @@ export class Agent {
     for (const name of AGENT_LISTENERS) {
       if (ports[name] === undefined) continue;
       const listener = await openPort(name, LOOPBACK, ports[name], local[name]);
-      this.#listeners.push(listener);
+      const listeners = name === 'dns' ? this.#dnsListeners : this.#listeners;
+      listeners.push(listener);
       this.addresses[name] = listener.address;
       const { port } = parseHostPort(listener.address)!;
-      if (network && remote)
-        this.#listeners.push(await openPort(name, network.host, port, remote[name]));
+      if (network && remote) listeners.push(await openPort(name, network.host, port, remote[name]));
     }
     if (metricsListen === undefined) return;
     const { startMetricsApi } = await import('./apis/http.js');
