@@ -3,6 +3,7 @@
  * Entry point of the CLI. Runs one command and converts any error into a message and an exit code.
  */
 import { CommanderError } from 'commander';
+import { rejectInvalidUtf8 } from './argument-encoding.js';
 import { resolveEndpoints } from './command-helpers.js';
 import { describeFailure, EXIT, Exit } from './errors.js';
 import { exitWithSignal, keepIgnoringHangup } from './exec/signals.js';
@@ -19,6 +20,7 @@ const args = normalizeHelpCommand(process.argv.slice(2));
 const program = await createProgram(args);
 try {
   rejectConvertedPaths(args);
+  rejectInvalidUtf8(args);
   const isHelp = hasHelpFlag(args);
   if (isHelp) validateHelpArgs(program, args);
   await program.parseAsync(isHelp ? args.filter((arg) => arg !== ALL_FLAG) : args, {
