@@ -72,6 +72,11 @@ export async function explainMissingPrimary(
     const summaries = await client.services().catch(() => []);
     if (summaries.find((row) => row.service === service)?.reason !== 'no_primary') return [];
   }
+  const drained = instances.find((it) => it.annotations?.primary === 'current' && it.overridden);
+  if (drained !== undefined)
+    return [
+      `${service} has no primary that is UP, because ${describeInstanceName(drained)} is drained. Undrain it, or fail over first if it must stay drained.`,
+    ];
   return [
     `${service} has no primary that is UP. To choose one, give a replica the tag role=primary, or run ${inlineCommand`rollcall promote ${service}/ID`} for an instance that has it.`,
     `If a check decides the primary, do neither, and run ${inlineCommand`rollcall promote ${service} --reset`}.`,

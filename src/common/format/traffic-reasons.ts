@@ -46,7 +46,9 @@ const TEXT_BY_REASON: Readonly<Record<TrafficReason, (subject: Subject) => Text>
   no_result: () => ['a check has no result yet', 'wait for the first probe, or send a heartbeat'],
   check_failed: ({ annotations }) => [
     annotations?.neverPassed ? 'it has not passed its checks yet' : 'a check fails',
-    'fix what the check reports',
+    annotations?.primary === 'standby'
+      ? 'fix what the check reports, unless it tests for the primary role'
+      : 'fix what the check reports',
   ],
   host_check_failed: (it) => [
     'a check of its host fails',

@@ -10,7 +10,7 @@ export const AGENT_PROBLEMS = {
   stale:
     'instances come from the cache, because the cluster is unreachable, has no leader or denies the read: run `rollcall status` on the host',
   token_refused:
-    'the cluster refuses the token of the agent or of a registration: replace the token',
+    "the cluster refuses the agent's token or client certificate, or the token of a registration: see which in the agent's log, and replace it",
   listen_token_refused: 'the cluster refuses the token of --listen-token-file: replace the token',
   registration_refused:
     "the cluster refuses a registration: search the agent's log for agent.registration_failed",

@@ -245,6 +245,23 @@ test('`why` says that a service has no primary after the promoted one has left',
   );
 });
 
+test('`why` advises undraining a drained primary, and not choosing another', async () => {
+  await register('drained', 'a', 'primary');
+  await register('drained', 'b', 'replica');
+  await rollcall('promote drained/a');
+  await rollcall('drain drained/a --force --reason test');
+  const text = await rollcall('why drained');
+  expect(text).toEqual(mentioning('rollcall undrain drained/a', 'drained has no primary'));
+  expect(text).not.toContain('give a replica the tag');
+});
+
+test('`why` says that the role check of a standby may be meant to fail', async () => {
+  await register('checked', 'a', 'primary');
+  const standby = await register('checked', 'b', 'primary');
+  await standby.reportCheck({ id: 'role', status: 'critical' });
+  expect(await rollcall('why checked/b')).toContain('unless it tests for the primary role');
+});
+
 test('a service that no longer has a primary is unhealthy until its record is reset', async () => {
   const registration = await register('plain', 'a', 'primary');
   await rollcall('promote plain/a');

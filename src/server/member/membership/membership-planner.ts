@@ -123,7 +123,12 @@ function planRemoval(cluster: ClusterView, { id, name }: ConfiguredMember): Plan
   const barred = [...(configuration.barred ?? []).filter((entry) => entry !== name), name];
   const nextConfiguration = withRemoved(configuration, id, barred);
   const text = `${name} is removed, and its name is barred until it is added again`;
-  return planChange(cluster, nextConfiguration, text, ['memberRemove', name]);
+  const plan = planChange(cluster, nextConfiguration, text, ['memberRemove', name]);
+  if (plan.type !== 'change') return plan;
+  const next = planCaughtUpLearners({ ...cluster, configuration: nextConfiguration });
+  const isPromotion = next?.type === 'change' && next.next.change?.action === 'memberPromote';
+  if (!isVoter || !isPromotion) return plan;
+  return { ...plan, text: `${plan.text}, until ${next.next.change!.subject} becomes a voter` };
 }
 
 function planLeaderTransfer(cluster: ClusterView, { id, name }: ConfiguredMember): Plan {

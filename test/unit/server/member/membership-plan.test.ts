@@ -232,3 +232,11 @@ test('the leader updates the address of a member that reports a new one, unless 
   expect(planAutomaticChange(withR2Address('r2:1'))).toBeUndefined();
   expect(planAutomaticChange(withR2Address('r3:1'))).toBeUndefined();
 });
+
+test('the removal of a voter names the learner that takes its place, if one is ready', () => {
+  const setup = { voters: members('r1', 'r2', 'r3'), learners: members('r4') };
+  const remove = (behind: string[]) =>
+    planMemberAction(makeCluster({ ...setup, behind }), 'remove', 'r3').text;
+  expect(remove([])).toMatch(/one more failure stops writes, until r4 becomes a voter$/);
+  expect(remove(['r4-1'])).toMatch(/one more failure stops writes$/);
+});
