@@ -7,7 +7,7 @@
 import { isPinnedPrimary } from '../../../common/catalog/roles.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
 import { type HealthInput, START_TIMEOUT_MS } from '../../../common/catalog/service-health.js';
-import { getFailingSince, getStateSince } from '../../../common/catalog/state-since.js';
+import { getStateSince } from '../../../common/catalog/state-since.js';
 import { getExpectedCount } from '../../../common/codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../../common/codec/instance.js';
 import { decodeServiceNode } from '../../../common/codec/service-node.js';
@@ -380,7 +380,7 @@ function toInstanceEntry(
     since: eventTime ?? getStateSince(instance, node.stat.modifyTime),
     createRevision,
     createTime: node.stat.createTime,
-    downKind: getDownKind(instance, node.stat.createTime),
+    downKind: getDownKind(instance),
     checks: node.extension?.health.checks,
     claim: getClaimKind(instance),
     isPinned: isPinnedPrimary(instance),
@@ -388,12 +388,11 @@ function toInstanceEntry(
   };
 }
 
-function getDownKind(instance: Instance, createTime: number): InstanceEntry['downKind'] {
+function getDownKind(instance: Instance): InstanceEntry['downKind'] {
   if (instance.state !== 'DOWN') return undefined;
   // A server is usually stopped during its maintenance, so its checks do not matter then.
   if (hasReason(instance, 'maintenance')) return 'maintenance';
-  const failingSince = getFailingSince(instance);
-  return failingSince !== undefined && failingSince <= createTime ? 'new' : undefined;
+  return instance.annotations?.neverPassed ? 'new' : undefined;
 }
 
 /** Classifies the event by which an instance ceased to be UP. */
