@@ -46,6 +46,9 @@ describe.each([
     ['headers to an address', { url: `https://${OTHER_ADDRESS}/health`, headers }],
     ['headers to a remote instance', { url: '/health', address: OTHER_ADDRESS, headers }],
     ['a password in its URL', { url: 'https://ann:secret@db.example/health' }],
+    ['a token in its query', { url: 'https://db.example/health?full&access_token=a' }],
+    ['a key in the query of a path', { url: '/health?apiKey=a', address: OTHER_ADDRESS }],
+    ['the key of an Azure function', { url: 'https://db.example/health?code=a' }],
   ])('that sends %s verifies the certificate, unless that is turned off', (_, check) => {
     expect(verifies(check)).toBe(true);
     expect(verifies({ ...check, skip: true })).toBe(false);
@@ -53,6 +56,7 @@ describe.each([
 
   test.each<[string, Check]>([
     ['no headers', { url: 'https://db.example/health' }],
+    ['an ordinary query', { url: 'https://db.example/health?standbycode=200&passing' }],
     ['only a Host', { url: `https://${OTHER_ADDRESS}/health`, headers: { Host: 'db.example' } }],
     ['a gRPC request', { url: 'grpcs://db.example:443' }],
     ['headers to localhost', { url: 'https://localhost/health', headers }],

@@ -70,7 +70,7 @@ With --check: STARTING until every check has succeeded, UP after --check-rise su
 --check-fall failures in a row of any check. http(s):// succeeds with a status of 2xx, or with 429, which is a
 warning; tcp:// when it connects; grpc(s):// when grpc.health.v1 reports SERVING. Redirects are not followed.
 Without a host (/health, :8081/health) the instance's own address is checked. A certificate is verified only
-if the check sends headers or a password to another machine; name a private CA in NODE_EXTRA_CA_CERTS.
+if the check sends headers or a secret in its URL to another machine; name a private CA in NODE_EXTRA_CA_CERTS.
 The start of a failed response becomes the check's output, which every reader of the service can see.
 
 With --static this command returns immediately and the instance stays until \`rollcall deregister\`. With --check

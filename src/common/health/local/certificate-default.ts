@@ -5,6 +5,12 @@ import type { PeriodicCheck } from '../../model/periodic-check.js';
 import { getHostname, type InstanceEndpoint, OWN_HOST, parseProbeUrl } from '../probe-target.js';
 
 /**
+ * The names of query parameters that carry credentials. Other queries are common in the checks of
+ * servers with private certificates, such as Vault's `standbyok`.
+ */
+const SECRET_PARAMETER = /token|key|secret|passw|pwd|auth|cred|jwt|sig|^(code|pass)$/i;
+
+/**
  * A server is usually checked at an address that its certificate does not name, so a check verifies
  * it only if it sends something that can be a secret to another host. `Host` is not a secret.
  */
@@ -16,7 +22,10 @@ export function needsVerification(
   if (target?.kind !== 'http' || !URL.canParse(target.url)) return false;
   const url = new URL(target.url);
   const hasHeaders = Object.keys(headers).some((name) => name.toLowerCase() !== 'host');
-  const hasCredentials = url.username !== '' || url.password !== '';
+  const hasCredentials =
+    url.username !== '' ||
+    url.password !== '' ||
+    url.searchParams.keys().some((name) => SECRET_PARAMETER.test(name));
   return (
     url.protocol === 'https:' && (hasHeaders || hasCredentials) && !isOwnHost(getHostname(url))
   );
