@@ -28,9 +28,11 @@ import { describeHealth } from '../../../common/format/service-health.js';
 import { findStorageIssues } from '../../../common/format/storage-quota.js';
 import { tokenWarning } from '../../../common/format/token-expiry-warning.js';
 import { count, describeDuration, describeSize } from '../../../common/format/units.js';
+import { extractHost, isLoopback } from '../../../common/lib/net/address.js';
 import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { CONNECTIONS_MAX, DISK_FREE_BYTES_LOW } from '../../../common/model/limits.js';
 import { quorumSize } from '../../../common/model/membership.js';
+import { allowsUnauthenticatedPeers } from '../../../common/model/peer-messages.js';
 import type { StorageConsumer } from '../../../common/model/storage-quota.js';
 import type { ServicesStatus } from '../../cluster-status.js';
 import { listNames } from '../../explain-host.js';
@@ -149,6 +151,7 @@ const CLUSTER_CHECKS = [
   checkVersions,
   checkCertificates,
   checkAccess,
+  checkAccessMode,
   checkTokens,
   checkIssuers,
   checkStorage,
@@ -330,6 +333,21 @@ function checkAccess({ members, status }: ClusterDiagnostics): Finding[] {
     if (issue === undefined) return [];
     return [{ check: 'access', level: 'warning', subject: member.name, ...issue }];
   });
+}
+
+/** A cluster whose members need no credentials is open on purpose, with `--insecure`. */
+function checkAccessMode({ members, status }: ClusterDiagnostics): Finding[] {
+  const reachable = members.filter((row) => !isAbsent(row)).map(({ member }) => member);
+  if (
+    status.accessMode === 'enforce' ||
+    reachable.some(({ peerAuth }) => allowsUnauthenticatedPeers(peerAuth)) ||
+    reachable.every(({ address }) => isLoopback(extractHost(address)))
+  )
+    return [];
+  const message = `the access mode is ${status.accessMode}, so any client that can reach a member has full access`;
+  const hint =
+    'see "Enable access control on a running cluster" in docs/operations/access-control.md';
+  return [{ check: 'access', level: 'warning', subject: '', message, hint }];
 }
 
 function checkStorage({ status, members }: ClusterDiagnostics): Finding[] {

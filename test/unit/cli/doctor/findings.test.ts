@@ -202,6 +202,24 @@ it('warns about a member that accepts unauthenticated peers when access control 
     ]);
 });
 
+it('warns about a cluster on the network that authenticates its members, but not its clients', () => {
+  const findingsFor = (accessMode: string, peerAuth: string, address: string) => {
+    const { status, members, ...rest } = clusterStatus(member('r3'));
+    return runAllChecks({
+      ...rest,
+      status: { ...status, accessMode },
+      members: members.map((it) => ({ ...it, member: { ...it.member, peerAuth, address } })),
+    });
+  };
+  for (const mode of ['open', 'report'])
+    expect(findingsFor(mode, 'required', '10.0.0.1:8655')).toMatchObject([
+      { check: 'access', level: 'warning', subject: '' },
+    ]);
+  expect(findingsFor('enforce', 'required', '10.0.0.1:8655')).toEqual([]);
+  expect(findingsFor('open', 'required', '[::1]:8655')).toEqual([]);
+  expect(findingsFor('open', 'none', '10.0.0.1:8655')).toEqual([]);
+});
+
 it('`rollcall doctor` reports an unreachable member as broken, and warns that one more failure stops writes', () => {
   const { lines, hints } = collectFindings(member('r3', {}, null));
   expect(lines).toMatchInlineSnapshot(`
