@@ -6,6 +6,7 @@
 import { write, writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 import { isatty } from 'node:tty';
+import { OUTPUT_QUEUE_CHARACTERS_MAX } from './limits.js';
 import type { OutputQueue } from './output-queue.js';
 import { IS_WINDOWS } from './windows.js';
 
@@ -13,11 +14,62 @@ import { IS_WINDOWS } from './windows.js';
 const RETRY_INTERVAL_MS = 2;
 
 /** The queues that take over a stream's writes, by descriptor. */
-const queues = new Map<number, OutputQueue>();
+const queues = new Map<number, Pick<OutputQueue, 'write'>>();
 
 /** Sends all later writes of a replaced stream through the queue, so that they never block. */
 export function redirectStandardStream(fd: 1 | 2, queue: OutputQueue): void {
   queues.set(fd, queue);
+}
+
+/**
+ * Runs a long-running command whose output is a log, so that a stalled reader does not stop its
+ * heartbeats and checks. Settles once all lines are written.
+ */
+export async function withBackgroundOutput<T>(run: () => Promise<T>): Promise<T> {
+  const output = new BackgroundOutput();
+  for (const fd of [1, 2] as const) queues.set(fd, { write: (line) => output.write(fd, line) });
+  try {
+    return await run();
+  } finally {
+    await output.flush();
+    queues.clear();
+  }
+}
+
+/**
+ * Writes the lines of both streams in order, on the thread pool. An `OutputQueue` would set
+ * O_NONBLOCK on a socket, such as journald's, which the command's child processes share.
+ */
+class BackgroundOutput {
+  #lastWrite = Promise.resolve();
+  #characters = 0;
+  #dropped = 0;
+
+  /** Once the queue is full, it drops lines until it is empty, so that the output has one gap. */
+  write(fd: 1 | 2, line: string): void {
+    if (this.#dropped > 0 || this.#characters >= OUTPUT_QUEUE_CHARACTERS_MAX)
+      return void this.#dropped++;
+    this.#characters += line.length;
+    this.#lastWrite = this.#lastWrite.then(async () => {
+      const error = await new Promise<Error | undefined>((resolve) =>
+        writeInBackground(fd, Buffer.from(line), resolve),
+      );
+      if (error !== undefined && fd === 1) process.stdout.destroy(error);
+      this.#characters -= line.length;
+      if (this.#characters === 0) this.#reportDropped();
+    });
+  }
+
+  async flush(): Promise<void> {
+    while (this.#characters > 0) await this.#lastWrite;
+  }
+
+  #reportDropped(): void {
+    const dropped = this.#dropped;
+    this.#dropped = 0;
+    if (dropped > 0)
+      this.write(2, `rollcall: ${dropped} lines were dropped: check the reader of this output\n`);
+  }
 }
 
 /** Replaces the streams that are not terminals. It must be called before their first use. */
@@ -33,7 +85,7 @@ export function replaceStandardStreams(): void {
         if (queue !== undefined) {
           queue.write(String(data));
           callback();
-        } else if (typeof data !== 'string' && fd === 1) writeInBackground(data, callback);
+        } else if (typeof data !== 'string' && fd === 1) writeInBackground(fd, data, callback);
         else writeAll(fd, Buffer.from(data as string, encoding), callback);
       },
     });
@@ -54,11 +106,12 @@ function writeAll(fd: number, data: Buffer, callback: (error?: Error) => void): 
   callback();
 }
 
-function writeInBackground(data: Buffer, callback: (error?: Error) => void): void {
-  write(1, data, (error, count) => {
-    if (error?.code === 'EAGAIN') setTimeout(writeInBackground, RETRY_INTERVAL_MS, data, callback);
+function writeInBackground(fd: number, data: Buffer, callback: (error?: Error) => void): void {
+  write(fd, data, (error, count) => {
+    if (error?.code === 'EAGAIN')
+      setTimeout(writeInBackground, RETRY_INTERVAL_MS, fd, data, callback);
     else if (error === null && count < data.length)
-      writeInBackground(data.subarray(count), callback);
+      writeInBackground(fd, data.subarray(count), callback);
     else callback(error ?? undefined);
   });
 }

@@ -9,6 +9,7 @@ import { type Command, withClient } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { parseZooKeeperUrl } from '../../import/zookeeper/url.js';
 import { isDataFormat, type Output, parseEndpoints, parseName } from '../../option-parsers.js';
+import { withBackgroundOutput } from '../../standard-streams.js';
 import type { MirrorSource } from './source-interface.js';
 
 const HELP = `
@@ -69,7 +70,7 @@ export function addMirror(program: Command): void {
       await withClient(command, async (client) => {
         // Exit without closing the client. Closing would deregister the mirrored instances, which
         // the next mirror process should take over.
-        process.exit(await runMirror(client, source, flags.as));
+        process.exit(await withBackgroundOutput(() => runMirror(client, source, flags.as)));
       });
     })
     .examples([

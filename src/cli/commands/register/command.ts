@@ -33,6 +33,7 @@ import {
   parsePositiveInteger,
 } from '../../option-parsers.js';
 import { note, printLine } from '../../output.js';
+import { withBackgroundOutput } from '../../standard-streams.js';
 import { IS_WINDOWS } from '../../windows.js';
 import {
   acceptsConnections,
@@ -82,7 +83,7 @@ export function addRegister(program: Command): void {
     .argument('<service>', 'name of the service', parseName)
     .argument('[command...]', 'after --: the command to run while registered')
     .action((service: string, commandLine: string[], flags: RegisterFlags) =>
-      runRegister(command, { service, commandLine, flags }),
+      withBackgroundOutput(() => runRegister(command, { service, commandLine, flags })),
     );
   addInstanceOptions(command);
   command

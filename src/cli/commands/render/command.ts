@@ -12,6 +12,7 @@ import { type Command, withClient } from '../../command-helpers.js';
 import { UsageError } from '../../errors.js';
 import { execInitShellIfPid1, runUntilSignal } from '../../exec/signals.js';
 import { TEMPLATE_BYTES_MAX } from '../../limits.js';
+import { withBackgroundOutput } from '../../standard-streams.js';
 import { IS_WINDOWS } from '../../windows.js';
 import type { Rendering } from './render-loop.js';
 
@@ -78,7 +79,9 @@ async function runRender(
   await withClient(command, async (client) => {
     // Fail fast if the cluster is unreachable at startup. Later connection losses are tolerated.
     await client.ready();
-    await runUntilSignal((signal) => runRenderLoop(client, plan, signal));
+    await runUntilSignal((signal) =>
+      withBackgroundOutput(() => runRenderLoop(client, plan, signal)),
+    );
   });
 }
 

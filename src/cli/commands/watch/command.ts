@@ -18,6 +18,7 @@ import {
   parseName,
 } from '../../option-parsers.js';
 import { paintEvent, printEvent, printLine } from '../../output.js';
+import { withBackgroundOutput } from '../../standard-streams.js';
 import { parseShellCommand } from '../../windows.js';
 import type { HookOptions } from './hooks.js';
 
@@ -99,7 +100,9 @@ async function runWatch(command: Command, watch: WatchRequest): Promise<void> {
     const { service, flags } = watch;
     if (hooks !== undefined) {
       const { runHooks } = await import('./hooks.js');
-      return runUntilSignal((signal) => runHooks(client, { service, hooks }, signal));
+      return runUntilSignal((signal) =>
+        withBackgroundOutput(() => runHooks(client, { service, hooks }, signal)),
+      );
     }
     const { output } = flags;
     const print = isDataFormat(output) ? createDataPrinter(output) : createTextPrinter(service);
