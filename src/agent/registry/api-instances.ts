@@ -74,7 +74,7 @@ export class ApiInstances implements LocalInstances {
     const token = this.#authenticate(caller);
     const key = toKey(registration.spec);
     const predecessor = await this.#findPredecessor(table.get(key)?.record, token);
-    const { record, previous, attempt } = await table.change(async () => {
+    const { entry, record, previous, attempt } = await table.change(async () => {
       const previous = table.get(key)?.record;
       if (previous === undefined) this.#requireCapacity(token);
       else if (predecessor === undefined || previous.token !== predecessor)
@@ -84,16 +84,18 @@ export class ApiInstances implements LocalInstances {
       const entry = await this.#put(record);
       for (const { id } of registration.checks) entry.checks.restartTtl(id);
       const isClusterDown = this.#context.client.state === 'DEGRADED';
-      return { record, previous, attempt: isClusterDown ? undefined : entry.lastWrite };
+      return { entry, record, previous, attempt: isClusterDown ? undefined : entry.lastWrite };
     });
+    if (attempt === undefined) return;
     const error = await attempt;
-    if (error === undefined || !isRejection(error)) return;
+    if (error === undefined) return table.recordDelegator(entry);
+    if (!isRejection(error)) return;
     await table.change(async () => {
-      const entry = table.get(key);
-      if (entry?.record.incarnation !== record.incarnation) return;
-      if (previous === undefined) return table.discard(entry);
+      const current = table.get(key);
+      if (current?.record.incarnation !== record.incarnation) return;
+      if (previous === undefined) return table.discard(current);
       // The rejection may have been the first sign that the token has expired.
-      await table.set({ ...previous, ...(entry.record.isDelegated && { isDelegated: true }) });
+      await table.set({ ...previous, ...(current.record.isDelegated && { isDelegated: true }) });
     });
     throw error;
   }
@@ -195,7 +197,8 @@ export class ApiInstances implements LocalInstances {
     token: string | undefined,
   ): Promise<string | undefined> {
     if (record?.token === undefined || record.file !== undefined) return undefined;
-    if (token === undefined || token === record.token) return undefined;
+    // A refused JWT is valid again if its key returns.
+    if (token === undefined || (token === record.token && !record.isDelegated)) return undefined;
     const query = { verb: 'register', path: servicePath(record.spec.service) } as const;
     const { identities, isAllowed, mode } = await this.#explain(token, query);
     const identity = findAuthenticatedIdentity(identities);
@@ -250,13 +253,13 @@ export class ApiInstances implements LocalInstances {
     token: string | undefined,
   ): InstanceRecord {
     const stamp = this.#stamp;
-    const acceptedRevision = previous?.token === token ? previous?.acceptedRevision : undefined;
+    const delegator = previous?.token === token ? previous?.delegator : undefined;
     const keeps = replaceChecks ? {} : ({ keepsOtherChecks: true } as const);
     return {
       spec: { ...spec, registeredAt: previous?.spec.registeredAt ?? stamp.time },
       file: undefined,
       token,
-      ...(acceptedRevision !== undefined && { acceptedRevision }),
+      ...(delegator && { delegator }),
       incarnation: this.#table.nextIncarnation(),
       ...(previous?.isReplaced && { isReplaced: true }),
       extension: applyExtensionSpec(previous?.extension, { checks, protocolData, ...keeps }, stamp),

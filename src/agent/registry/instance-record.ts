@@ -25,6 +25,7 @@ import { asRevision, NO_INDEX } from '../../common/model/id-types.js';
 import type { Instance, InstanceSpec } from '../../common/model/instance.js';
 import type { InstanceExtension, ManagedFilter } from '../../common/model/instance-extension.js';
 import { validateName } from '../../common/model/path.js';
+import type { Delegator } from '../../common/model/session.js';
 import type { InstanceRef } from '../../protocols/api/managed-instances.js';
 import { toIdentity } from './identities.js';
 import { type DefinedCheck, findSameCheck, toProvisionalResult } from './inherited-results.js';
@@ -39,8 +40,8 @@ export interface InstanceRecord {
   readonly container?: { readonly id: string; readonly startedAt: string };
   /** Undefined stands for the agent's own credentials. */
   readonly token: string | undefined;
-  /** For the token of a local client: a revision at which the cluster has accepted it. */
-  readonly acceptedRevision?: number | undefined;
+  /** For the token of a local client: how the cluster identified it when it accepted the instance. */
+  readonly delegator?: Delegator | undefined;
   /** Set once that token has expired. The agent then keeps the instance with its own credentials. */
   readonly isDelegated?: boolean | undefined;
   /** Orders the registrations of this agent. It is unrelated to the cluster's revisions. */

@@ -196,6 +196,20 @@ export class InstanceTable {
     return error !== undefined && isRejection(error) ? error : undefined;
   }
 
+  /**
+   * Stores the identities of a local client's token once the cluster has accepted its instance,
+   * because an expired JWT cannot be identified. Do not call it from within `change`.
+   */
+  async recordDelegator(entry: Entry): Promise<void> {
+    const revision = entry.registration?.revision;
+    if (!revision || !hasClientToken(entry.record) || entry.record.delegator) return;
+    const identities = await entry.session.identify().catch(() => undefined);
+    await this.#changeEntry(entry, () => {
+      if (identities && !entry.record.delegator)
+        void this.set({ ...entry.record, delegator: { identities, revision } });
+    });
+  }
+
   /** Stops accepting changes, finishes those that were accepted, and stops the checks. */
   async stop(): Promise<void> {
     this.#isStopped = true;
@@ -304,7 +318,8 @@ export class InstanceTable {
     for await (const { state, error } of entry.registration?.states() ?? []) {
       this.#applyRefusedHostChecks(entry);
       if (state === 'REPLACED' || state === 'REGISTERED')
-        this.#recordOutcome(entry, state === 'REPLACED');
+        this.#setReplaced(entry, state === 'REPLACED');
+      if (state === 'REGISTERED') void this.recordDelegator(entry);
       if (state === 'REGISTERED' && error === undefined) entry.loggedError = undefined;
       if (error === undefined) continue;
       if (state === 'DEREGISTERED') this.#end(entry, 'deregistered', error.message);
@@ -312,17 +327,10 @@ export class InstanceTable {
     }
   }
 
-  /** Stores that the cluster has accepted the instance, or that another has taken its ID. */
-  #recordOutcome(entry: Entry, isReplaced: boolean): void {
+  #setReplaced(entry: Entry, isReplaced: boolean): void {
     void this.#changeEntry(entry, () => {
       const { isReplaced: _, ...record } = entry.record;
-      const acceptedRevision = record.acceptedRevision ?? entry.registration!.revision;
-      const isAccepted = hasClientToken(record) && acceptedRevision > 0;
-      void this.set({
-        ...record,
-        ...(isReplaced && { isReplaced }),
-        ...(isAccepted && { acceptedRevision }),
-      });
+      void this.set({ ...record, ...(isReplaced && { isReplaced }) });
     });
   }
 
@@ -378,11 +386,12 @@ export class InstanceTable {
   async #onTokenRefused(entry: Entry, error: RollcallError): Promise<void> {
     const { client, logger } = this.#deps.context;
     const { spec, token } = entry.record;
-    const isExpired = error.reason === 'TOKEN_EXPIRED' && parseToken(token!) !== undefined;
+    // A JWT is revoked through its issuer or its roles, which the members go on checking.
+    const isExpired = error.reason === 'TOKEN_EXPIRED' || parseToken(token!) === undefined;
     const status = isExpired ? await client.status().catch(() => undefined) : undefined;
     const canDelegate = (status?.clusterVersion ?? 0) >= OUTLASTS_EXPIRY_VERSION;
     await this.#changeEntry(entry, () => {
-      if (!canDelegate || entry.record.acceptedRevision === undefined)
+      if (!canDelegate || entry.record.delegator === undefined)
         return this.#remove(entry, 'denied', error.message);
       const text = `the token of ${toKey(spec)} has expired; the agent keeps it registered`;
       logger.info({ service: spec.service, id: spec.id }, text);

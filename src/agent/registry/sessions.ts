@@ -5,8 +5,10 @@ import type { InternalClient } from '../../client/api/internal.js';
 import { ObservableValue } from '../../client/core/observable.js';
 import type { DesiredInstance, Registration } from '../../client/index.js';
 import { parseToken } from '../../common/codec/api-token.js';
+import { SERVICES_ROOT } from '../../common/codec/instance.js';
 import { type Backoff, equalJitterDelayMs } from '../../common/lib/backoff.js';
 import { sleep } from '../../common/lib/time/timeout.js';
+import { findIssuerName } from '../../common/model/access.js';
 import { type AgentReport, EMPTY_REPORT } from '../../common/model/agent-problems.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { isRejection, toRollcallError } from '../../common/model/registration-errors.js';
@@ -24,7 +26,7 @@ const PRUNE_POLL_MS = 100;
 export type PendingRegistration = Promise<Registration | undefined>;
 
 /** The fields of an instance that select its session. */
-type SessionOwner = Pick<InstanceRecord, 'token' | 'isDelegated' | 'acceptedRevision'>;
+type SessionOwner = Pick<InstanceRecord, 'token' | 'isDelegated' | 'delegator'>;
 
 export interface SessionFile extends SessionOwner {
   readonly session: StoredSession;
@@ -36,10 +38,8 @@ function toSessionKey({ token = '', isDelegated }: SessionOwner): string {
   return isDelegated ? `expired\n${token}` : token;
 }
 
-function toClientOptions({ token, isDelegated, acceptedRevision }: SessionOwner, host: string) {
-  if (!isDelegated) return { token, label: formatAgentLabel(host) };
-  const delegator = { identity: `token:${parseToken(token!)!.name}`, revision: acceptedRevision! };
-  return { token: undefined, label: formatAgentLabel(host, delegator) };
+function toClientOptions({ token, isDelegated, delegator }: SessionOwner, host: string) {
+  return { token: isDelegated ? undefined : token, label: formatAgentLabel(host, delegator) };
 }
 
 /** The session of one identity. */
@@ -59,13 +59,13 @@ export class IdentitySession {
   constructor(
     context: RegistryContext,
     files: StateFiles<SessionFile>,
-    { token, isDelegated, acceptedRevision }: SessionOwner,
+    { token, isDelegated, delegator }: SessionOwner,
     stored?: StoredSession,
   ) {
     const { host, sessionTimeoutMs } = context.settings;
     this.#context = context;
     this.#files = files;
-    const owner = { token, ...(isDelegated && { isDelegated, acceptedRevision }) };
+    const owner = { token, ...(isDelegated && { isDelegated, delegator }) };
     this.owner = owner;
     this.#sessionOptions = { sessionTimeoutMs, graceMs: 0 };
     this.#needsPruning = stored !== undefined;
@@ -86,6 +86,15 @@ export class IdentitySession {
   /** The agent's own session is always open, because it tells the cluster that the agent is up. */
   get isUnused(): boolean {
     return this.owner.token !== undefined && this.#registrations.size === 0 && !this.#needsPruning;
+  }
+
+  /** Returns the identities of the session's token. Only the cluster knows those of a JWT. */
+  async identify(): Promise<readonly string[]> {
+    const name = parseToken(this.owner.token!)?.name;
+    if (name !== undefined) return [`token:${name}`];
+    const query = { verb: 'register', path: SERVICES_ROOT } as const;
+    const { identities } = await this.#client.admin.access.explain(query);
+    return identities.filter((identity) => findIssuerName(identity) !== undefined);
   }
 
   /**

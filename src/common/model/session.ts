@@ -1,5 +1,6 @@
 /** Session details as reported to operators. */
 import type { MemberId, Revision, SessionId } from './id-types.js';
+import { SESSION_LABEL_BYTES_MAX } from './limits.js';
 
 export interface SessionInfo {
   readonly id: SessionId;
@@ -46,7 +47,7 @@ export interface TtlSession extends Pick<SessionInfo, 'id' | 'timeoutMs' | 'last
 }
 
 // The default label of a program named `agent` is "agent pid 1 on HOST".
-const AGENT_LABEL = /^agent (\S+)(?: for (token:\S+) as of (\d+))?$/;
+const AGENT_LABEL = /^agent (\S+)(?: for((?: (?:token|jwt|group):[^ \n]+)+) as of (\d+))?$/;
 
 /**
  * The expired token for which an agent keeps instances registered with its own credentials. The
@@ -54,15 +55,24 @@ const AGENT_LABEL = /^agent (\S+)(?: for (token:\S+) as of (\d+))?$/;
  * the instances when that token is revoked too.
  */
 export interface Delegator {
-  readonly identity: string;
-  /** A revision at which the token's secret was valid. */
+  /** The name of an API token, or the groups of a JWT and then its subject. */
+  readonly identities: readonly string[];
+  /** A revision at which the token was valid. */
   readonly revision: number;
 }
 
-/** Returns the label of the sessions of a host's agent. */
+/**
+ * Returns the label of the sessions of a host's agent. It omits the groups that do not fit, which
+ * can only make the members remove an instance.
+ */
 export function formatAgentLabel(host: string, delegator?: Delegator): string {
-  const suffix = delegator ? ` for ${delegator.identity} as of ${delegator.revision}` : '';
-  return `agent ${host}${suffix}`;
+  if (delegator === undefined) return `agent ${host}`;
+  const names = delegator.identities.map((it) => it.replace(/[ %]/g, encodeURIComponent));
+  const format = () => `agent ${host} for ${names.join(' ')} as of ${delegator.revision}`;
+  const encoder = new TextEncoder();
+  while (names.length > 1 && encoder.encode(format()).length > SESSION_LABEL_BYTES_MAX)
+    names.shift();
+  return format();
 }
 
 /** Returns the host of an agent's session, or undefined for any other label. */
@@ -71,6 +81,10 @@ export function parseAgentLabel(label: string): string | undefined {
 }
 
 export function parseDelegator(label: string): Delegator | undefined {
-  const [, , identity, revision] = AGENT_LABEL.exec(label) ?? [];
-  return identity === undefined ? undefined : { identity, revision: Number(revision) };
+  const [, , names, revision] = AGENT_LABEL.exec(label) ?? [];
+  const identities = names
+    ?.slice(1)
+    .split(' ')
+    .map((name) => name.replace(/%2[05]/g, decodeURIComponent));
+  return identities && { identities, revision: Number(revision) };
 }

@@ -1,10 +1,13 @@
 /** Tests that an instance of the agent's Consul API outlasts its token, but not a revocation. */
 import { expect, onTestFinished, test } from 'vitest';
+import { OUTLASTS_EXPIRY_VERSION } from '../../../src/common/model/access-versions.js';
+import { JWT_LEEWAY_MS } from '../../../src/common/security/limits.js';
 import { apiService, HOUR_MS, TestRegistry, ttlCheck } from '../../support/agent/registry.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';
 
 const SETTINGS = { allowsLocalRegistration: false };
 const FORCE = { allowDeregistrations: true };
@@ -14,9 +17,28 @@ const CHECK = { ...ttlCheck('alive'), status: 'passing' } as const;
 
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: WAIT_TIMEOUT_MS, interval: 10 });
 
-/** Registers `web/a` through an agent, with the token `job`. */
-async function setUp(agentRole = 'service') {
-  const harness = await Harness.start();
+const GROUP = 'group:corp:web team 100%';
+
+type Access = ReturnType<typeof connect>['admin']['access'];
+
+const createApiToken = (access: Access) => access.createToken('job', { ...JOB, ttlMs: 20_000 });
+
+/** The JWT has its role through a group, and more groups than a session's label can name. */
+async function createJwt(access: Access): Promise<string> {
+  const issuer = await TestIssuer.start();
+  onTestFinished(() => issuer.stop());
+  const keys = JSON.stringify(issuer.keys);
+  const rule = { issuer: issuer.url, audience: AUDIENCE, groupsClaim: 'groups', keys };
+  await access.setIssuer('corp', rule);
+  await access.setRoles(GROUP, JOB.roles);
+  const groups = ['web team 100%', ...Array.from({ length: 30 }, (_, i) => `other-${i}`)];
+  const exp = Math.floor((Date.now() + 20_000 - JWT_LEEWAY_MS) / 1000);
+  return issuer.sign({ groups, exp });
+}
+
+/** Registers `web/a` through an agent, with a token that has the role `job` for 20 s. */
+async function setUp({ agentRole = 'service', createToken = createApiToken, tuning = {} } = {}) {
+  const harness = await Harness.start({ tuning });
   onTestFinished(() => harness.stop());
   const admin = connect(harness.address, {
     token: (await harness.readDataFile('owner.token')).trim(),
@@ -31,7 +53,7 @@ async function setUp(agentRole = 'service') {
     [],
     SETTINGS,
   );
-  const token = await access.createToken('job', { ...JOB, ttlMs: 20_000 });
+  const token = await createToken(access);
   const register = (secret: string, port = 80) =>
     agent.instances.register(apiService('web', [CHECK], { port }), agent.caller(secret));
   await register(token);
@@ -51,24 +73,35 @@ async function setUp(agentRole = 'service') {
 
 type Context = Awaited<ReturnType<typeof setUp>>;
 
-test('an instance stays without a gap when its token expires, and through a lost session', async () => {
-  const { listRemovals, agent, read, expireAndMove } = await setUp();
-  await expireAndMove();
-  expect(await read()).toMatchObject([{ state: 'UP' }]);
-  expect(await listRemovals()).toEqual([]);
-  await agent.registry.leave();
-  expect(await read()).toEqual([]);
-  await agent.start([], SETTINGS);
-  await poll(read).toMatchObject([{ state: 'UP' }]);
-});
+const TOKEN_KINDS = [
+  ['API token', createApiToken],
+  ['JWT', createJwt],
+] as const;
 
-test('an instance returns if its token has expired while the agent was stopped', async () => {
-  const { agent, read, expire } = await setUp();
-  await agent.registry.leave();
-  await expire();
-  await agent.start([], SETTINGS);
-  await poll(read).toMatchObject([{ state: 'UP' }]);
-});
+test.each(TOKEN_KINDS)(
+  'an instance stays without a gap when its %s expires, and through a lost session',
+  async (_, createToken) => {
+    const { listRemovals, agent, read, expireAndMove } = await setUp({ createToken });
+    await expireAndMove();
+    expect(await read()).toMatchObject([{ state: 'UP' }]);
+    expect(await listRemovals()).toEqual([]);
+    await agent.registry.leave();
+    expect(await read()).toEqual([]);
+    await agent.start([], SETTINGS);
+    await poll(read).toMatchObject([{ state: 'UP' }]);
+  },
+);
+
+test.each(TOKEN_KINDS)(
+  'an instance returns if its %s has expired while the agent was stopped',
+  async (_, createToken) => {
+    const { agent, read, expire } = await setUp({ createToken });
+    await agent.registry.leave();
+    await expire();
+    await agent.start([], SETTINGS);
+    await poll(read).toMatchObject([{ state: 'UP' }]);
+  },
+);
 
 test('the agent keeps running the checks, and the expired token can change nothing', async () => {
   const { agent, token, register, read, expireAndMove } = await setUp();
@@ -111,11 +144,17 @@ test('a token that may not register the service cannot displace the instance', a
   expect(await listRemovals()).toEqual([]);
 });
 
-test.each<[string, (context: Context) => Promise<unknown>]>([
-  ['is removed', ({ access }) => access.remove('token', 'job', FORCE)],
-  ['loses the grant', ({ access }) => access.setRole('job', ['read *'], FORCE)],
-])('the instance leaves when its expired token %s', async (_, revoke) => {
-  const context = await setUp();
+test.each<[string, typeof createJwt, (context: Context) => Promise<unknown>]>([
+  ['token is removed', createApiToken, ({ access }) => access.remove('token', 'job', FORCE)],
+  [
+    'token loses the grant',
+    createApiToken,
+    ({ access }) => access.setRole('job', ['read *'], FORCE),
+  ],
+  ['JWT loses its role', createJwt, ({ access }) => access.remove('holder', GROUP, FORCE)],
+  ['JWT loses its issuer', createJwt, ({ access }) => access.remove('issuer', 'corp', FORCE)],
+])('the instance leaves when its expired %s', async (_, createToken, revoke) => {
+  const context = await setUp({ createToken });
   await context.expireAndMove();
   await revoke(context);
   await poll(context.read).toEqual([]);
@@ -141,8 +180,31 @@ test('the removal of an expired token that would deregister its instance needs c
 });
 
 test("the instance ends with its token if the agent's own token may not register it", async () => {
-  const { agent, expire } = await setUp('caller');
+  const { agent, expire } = await setUp({ agentRole: 'caller' });
   await expire();
   await poll(() => agent.list()).toEqual([]);
   expect(agent.logs.at(-1)).toMatchObject({ event: 'agent.registration_ended', reason: 'denied' });
+});
+
+test('the instance ends with its token in a cluster that could not revoke it afterwards', async () => {
+  const tuning = { maxSupportedVersion: OUTLASTS_EXPIRY_VERSION - 1 };
+  const { agent, expire } = await setUp({ tuning });
+  await expire();
+  await poll(() => agent.list()).toEqual([]);
+  expect(agent.logs.at(-1)).toMatchObject({ event: 'agent.registration_ended', reason: 'denied' });
+});
+
+test('a refused JWT takes its instance back once it is valid again', async () => {
+  const { access, agent, token, register, read } = await setUp({ createToken: createJwt });
+  const { issuer, keys } = (await access.rules()).find(({ kind }) => kind === 'issuer')!;
+  const setAudience = (audience: string) =>
+    access.setIssuer('corp', { issuer, audience, groupsClaim: 'groups', keys }, FORCE);
+  const heartbeat = () =>
+    agent.instances.report({ ...TARGET, checkId: 'alive' }, CHECK, agent.caller(token));
+  await setAudience('other');
+  await poll(() => heartbeat().catch((error) => error)).toEqual(errorWith('UNAUTHENTICATED'));
+  await setAudience(AUDIENCE);
+  await register(token);
+  await heartbeat();
+  expect(await read()).toMatchObject([{ state: 'UP' }]);
 });

@@ -28,6 +28,7 @@ import { TestCredentialSource } from '../../support/transport/support.js';
 const ROWS_WITH_RELAYS = [
   'a token is replaced as leaked',
   'a key leaves a fetched set',
+  'a JWT expires',
   'a key is added to the rule',
 ];
 

@@ -4,7 +4,6 @@
  * of one row share a member and a credential, which keeps the matrix cheap.
  */
 import { expect, onTestFinished } from 'vitest';
-import { parseToken } from '../../../src/common/codec/api-token.js';
 import { connect } from '../client/connect.js';
 import { poll } from '../regions/region.js';
 import { type RevocationCluster, startRevocationCluster, TIMEOUT_MS } from './cluster.js';
@@ -38,8 +37,8 @@ const REMAINING_KINDS: Readonly<Record<Effect, readonly RegistrationKind[]>> = {
 /** The kinds that are still there after their timeout. A valid credential would renew them. */
 const FINAL_KINDS: Readonly<Partial<Record<Effect, readonly RegistrationKind[]>>> = {
   leaked: [],
-  expired: ['consul'],
-  outdated: ['consul'],
+  expired: ['agent', 'consul'],
+  outdated: ['agent', 'consul'],
 };
 
 /** Opens each column that the credential can use, in turn, and returns the results by name. */
@@ -153,9 +152,6 @@ export async function checkEnding({ effect, grant }: Ending, hasRelays: boolean)
   const finalKinds = FINAL_KINDS[effect];
   if (finalKinds === undefined) return;
   await time.advance(TIMEOUT_MS);
-  // An agent keeps the instances of an API token that has expired, but not those of a JWT.
-  const isKeptByAgent = effect !== 'leaked' && parseToken(credential.token ?? '') !== undefined;
-  const kinds = isKeptByAgent ? [...finalKinds, 'agent' as const] : finalKinds;
-  await poll(() => listRegistrations(cluster)).toEqual(selectRegistrations(kinds));
+  await poll(() => listRegistrations(cluster)).toEqual(selectRegistrations(finalKinds));
   if (expectRenewed) await expectRenewed();
 }

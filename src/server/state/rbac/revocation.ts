@@ -75,10 +75,9 @@ export function findRevokedDelegator(
   if (rbac.mode !== 'enforce' || version.current < OUTLASTS_EXPIRY_VERSION) return undefined;
   const delegator = parseDelegator(label);
   if (delegator === undefined) return undefined;
-  const { identity, revision } = delegator;
-  const identities = [identity];
-  const isValid = !hasInvalidToken({ identities, revision }, rbac, BEFORE_ANY_EXPIRY);
-  return isValid && canKeepInstance(path, identities, rbac) ? undefined : identity;
+  const { identities } = delegator;
+  const isValid = !hasInvalidToken(delegator, rbac, BEFORE_ANY_EXPIRY);
+  return isValid && canKeepInstance(path, identities, rbac) ? undefined : identities.at(-1);
 }
 
 /**

@@ -66,6 +66,7 @@ export class Harness {
       readonly keepalive?: Keepalive;
       readonly maxConnections?: number;
       readonly clientBudgets?: MemberConfig['clientBudgets'];
+      readonly tuning?: MemberConfig['tuning'];
       readonly extraListeners?: readonly ProtocolServerFactory[];
       /** The IP ranges that the member may probe for health checks. */
       readonly checkNetworks?: string | undefined;
@@ -89,6 +90,7 @@ export class Harness {
       time,
       checkNetworks: options.checkNetworks,
       clientBudgets: options.clientBudgets,
+      ...(options.tuning && { tuning: options.tuning }),
       tasks: [startProbes],
       protocols: [
         {
