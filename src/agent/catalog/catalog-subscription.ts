@@ -106,10 +106,14 @@ export class CatalogSubscription extends SharedView<CatalogState> {
     const watch = this.#client.watch(SERVICES_ROOT, options) as TreeWatch;
     const stopMeasuring = time.every(MEASURE_INTERVAL_MS, () => this.#measureSnapshot(watch));
     this.#resources = { watch, staleListDelay, cacheHandle, stopMeasuring, updates: new Fifo() };
+    watch.outlastsRefusal = true;
     watch.deliverTo({
       onEvent: (event) => this.#enqueue(this.#applyEvent(event)),
-      // A client without any role is refused as a whole, which does not end its watches.
-      onDenied: (error) => error.code === 'DENIED' && watch.cancel(error),
+      onDenied: async (error) => {
+        // A client without any role is refused as a whole. An invalid token keeps the catalog.
+        if (error.code === 'DENIED' || !(await this.#loadFromDisk(cacheHandle)))
+          watch.cancel(error);
+      },
       onEnd: (error) => {
         if (this.#resources?.watch === watch) this.end(error ?? createClosedError());
       },
@@ -185,12 +189,13 @@ export class CatalogSubscription extends SharedView<CatalogState> {
     this.notify();
   }
 
-  /** Serves the saved catalog, unless the cluster responds first. */
-  async #loadFromDisk(handle: CacheHandle | undefined): Promise<void> {
-    if (this.isLoaded) return;
+  /** Serves the saved catalog, unless the cluster responds first. Returns false if there is none. */
+  async #loadFromDisk(handle: CacheHandle | undefined): Promise<boolean> {
+    if (this.isLoaded) return true;
     const list = await handle?.load();
-    if (list !== undefined && handle === this.#resources?.cacheHandle)
-      this.#enqueue(this.#applySavedList(list));
+    if (list === undefined || handle !== this.#resources?.cacheHandle) return this.isLoaded;
+    this.#enqueue(this.#applySavedList(list));
+    return true;
   }
 
   *#applySavedList(list: CachedInstanceList): Steps {

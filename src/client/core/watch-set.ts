@@ -315,7 +315,7 @@ export class WatchSet implements WatchConnection {
   /** Fails the watches that have not received anything yet. Established watches keep their data. */
   rejectUnestablished(error: RollcallError): void {
     for (const watch of this.#getAllWatches()) {
-      if (watch.isEstablished) continue;
+      if (watch.isEstablished || watch.outlastsRefusal) continue;
       this.#remove(watch);
       watch.fail(error);
     }

@@ -63,6 +63,8 @@ export class TreeWatch implements api.Watch {
   requestId = 0;
   /** How often on this stream a call's response arrived ahead of the watch's older events. */
   overtakeCount = 0;
+  /** If true, the watch keeps retrying even if the cluster refuses the client from the start. */
+  outlastsRefusal = false;
   readonly assembler: WatchAssembler;
   readonly filter: InstanceFilter | undefined;
   readonly withProtocolData: boolean;

@@ -44,7 +44,10 @@ export interface ServiceCacheDeps extends StaleListDelayDeps {
   readonly log: api.ClientLogger;
   /** The disk cache for last known instances, if one is configured. */
   readonly diskCache?: InstanceListCache | undefined;
-  /** If true, DENIED removes the list from memory and disk. Other errors keep it. */
+  /**
+   * If true, DENIED removes the list from memory and disk. Other errors keep it, and a new cache
+   * then serves the saved list.
+   */
   readonly dropsDeniedLists?: boolean | undefined;
 }
 
@@ -85,6 +88,9 @@ export class ServiceCache {
   #cancelRestoreTimer: Cancel | undefined;
   /** True once a denial has removed the list. A file that was being read then is outdated too. */
   #wasRevoked = false;
+  #isLoadingFromDisk = false;
+  /** A refusal of the token that arrived during that load. It must not hide the saved list. */
+  #deferredRefusal: RollcallError | undefined;
   /** Only `#dispatch` changes it. */
   #state: CacheState;
 
@@ -116,13 +122,12 @@ export class ServiceCache {
       filter,
       getSnapshot: () => this.#getListForDiskCache(),
     });
-    this.#diskCacheHandle
-      ?.load()
-      .then((cachedList) => cachedList && this.#onDiskCacheLoaded(cachedList));
+    if (this.#diskCacheHandle) void this.#loadFromDisk(this.#diskCacheHandle);
     this.#staleListDelay = new StaleListDelay(deps, () =>
       this.#dispatch({ type: 'delay-expired' }),
     );
     this.#watch = deps.watch(this.#nodes.path, signal);
+    this.#watch.outlastsRefusal = deps.dropsDeniedLists === true;
     this.#watch.deliverTo({
       onEvent: (event) => this.#onEvent(event),
       onDenied: (error) => this.#onDenied(error),
@@ -224,7 +229,10 @@ export class ServiceCache {
   #onEvent(event: api.WatchEvent): void {
     // Any event but `stale` proves that access is granted. `stale` only means that there is no
     // leader.
-    if (event.type !== 'stale') this.#authErrors.clear();
+    if (event.type !== 'stale') {
+      this.#authErrors.clear();
+      this.#deferredRefusal = undefined;
+    }
     switch (event.type) {
       case 'snapshot':
         return this.#onSnapshot(event);
@@ -265,6 +273,9 @@ export class ServiceCache {
 
   /** Handles a permission error. Unless it revokes the list, that becomes STALE as it ages. */
   #onDenied(error: RollcallError): void {
+    const isDeferred = this.#isLoadingFromDisk && error.code === 'UNAUTHENTICATED';
+    this.#deferredRefusal = isDeferred ? error : undefined;
+    if (isDeferred) return;
     if (this.#authErrors.lastError?.code === error.code || this.#state.isClosed) return;
     if (!this.#authErrors.recordIfAuthError(error)) return;
     if (error.code === 'DENIED' && this.#deps.dropsDeniedLists) return this.#revoke(error);
@@ -277,6 +288,14 @@ export class ServiceCache {
     this.#watch.assembler.requireResync();
     this.#diskCacheHandle?.remove();
     this.#dispatch({ type: 'revoked', error });
+  }
+
+  async #loadFromDisk(handle: CacheHandle): Promise<void> {
+    this.#isLoadingFromDisk = true;
+    const cachedList = await handle.load();
+    this.#isLoadingFromDisk = false;
+    if (cachedList) this.#onDiskCacheLoaded(cachedList);
+    if (this.#deferredRefusal) this.#onDenied(this.#deferredRefusal);
   }
 
   #onDiskCacheLoaded(cachedList: CachedInstanceList): void {

@@ -1,6 +1,6 @@
-/** Tests that an agent drops the lists that its token is denied, and keeps them in an outage. */
+/** Tests that an agent drops the lists that its token is denied, and keeps them otherwise. */
 import { once } from 'node:events';
-import { readdirSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -44,6 +44,7 @@ async function setUp(host: string) {
   const dataDir = temporaryDirectory();
   const tokenFile = join(dataDir, 'listen.token');
   writeFileSync(tokenFile, token);
+  const readToken = () => readFileSync(tokenFile, 'utf8');
   const isListen = host === LISTEN_HOST;
   const options = {
     settings: {
@@ -57,7 +58,7 @@ async function setUp(host: string) {
     },
     endpoints,
     clientOptions: {
-      token: isListen ? await access.createToken('agent', { roles: ['service'] }) : token,
+      token: isListen ? await access.createToken('agent', { roles: ['service'] }) : readToken,
     },
     ports: { consul: 0, proxy: 0 },
     network: isListen ? { host, allowedNetworks: '127.0.0.0/8', tokenFile } : undefined,
@@ -65,8 +66,9 @@ async function setUp(host: string) {
   };
   let agent = await Agent.start(options);
   onTestFinished(() => agent.close());
-  const restart = async () => {
+  const restart = async (whileStopped?: () => Promise<unknown>) => {
     await agent.close();
+    await whileStopped?.();
     agent = await Agent.start(options);
   };
   const getStatus = (listener: 'consul' | 'proxy', path: string, headers = {}) =>
@@ -90,7 +92,7 @@ async function setUp(host: string) {
       .sort();
   for (const service of ['web', 'billing']) expect(await read(service)).toEqual(ALLOWED);
   await expect.poll(listFiles, POLL).toEqual(['_', 'billing', 'web']);
-  return { access, read, restart, stopMember, listFiles };
+  return { access, read, restart, stopMember, listFiles, tokenFile };
 }
 
 test.each([LISTEN_HOST, '127.0.0.1'])(
@@ -118,4 +120,25 @@ test('neither a restart nor an outage brings a denied list back, and an outage k
   const [web, billing] = await Promise.all([read('web'), read('billing')]);
   expect(web).toMatchObject({ lookup: 200, call: 200 });
   expect(Object.values(billing)).not.toContain(200);
+});
+
+test.each([LISTEN_HOST, '127.0.0.1'])(
+  'on %s, a restart with an unknown token serves the saved lists until a valid one is denied them',
+  async (host) => {
+    const { access, read, restart, tokenFile } = await setUp(host);
+    await restart(() => access.remove('token', 'reader', FORCE));
+    for (const service of ['web', 'billing']) expect(await read(service)).toEqual(ALLOWED);
+    expect(await read('unsaved')).toMatchObject({ lookup: 403, call: 503 });
+    await access.setRole('reader', ['read web']);
+    writeFileSync(tokenFile, await access.createToken('next', { roles: ['reader'] }));
+    await expect.poll(() => read('billing'), POLL).toEqual(DENIED);
+    expect(await read('web')).toMatchObject({ lookup: 200, call: 200 });
+  },
+);
+
+test('a restart with a token that has lost all its roles drops the saved lists', async () => {
+  const { access, read, restart, listFiles } = await setUp('127.0.0.1');
+  await restart(() => access.remove('role', 'reader', FORCE));
+  for (const service of ['web', 'billing']) expect(await read(service)).toEqual(DENIED);
+  await expect.poll(listFiles, POLL).toEqual([]);
 });
