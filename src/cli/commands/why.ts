@@ -742,7 +742,7 @@ function describeBulkChange(bulkChange: BulkChangeEvent, now: number): string[] 
   const othersText = `${isPartial ? 'at least ' : ''}${count(otherCount, 'other')}`;
   const othersSuffix = otherCount === 0 ? '' : `, with ${othersText}${describeSpan(until - time)}`;
   return [
-    `It ${VERBS[type]} ${describeAgo(time, now)}${othersSuffix}: ${describeCommon(bulkChange)}.`,
+    `It ${VERBS[type] ?? type} ${describeAgo(time, now)}${othersSuffix}: ${describeCommon(bulkChange)}.`,
     `For other events at that time, run ${inlineCommand`rollcall events --since ${minutes}m`}.`,
   ];
 }

@@ -4,7 +4,6 @@
  * no side effects.
  */
 
-import { unreachable } from '../lib/assert.js';
 import {
   type AttributeName,
   type BulkChangeEvent,
@@ -342,14 +341,9 @@ export function describeEvent(event: TimelineEvent): string {
       return describeRegionEvent(event);
     case 'primary':
       return `${event.service}/${event.id} ${describePrimaryStatus(event.status)}`;
-    case 'joined':
-    case 'lost':
-    case 'left':
-    case 'replaced':
-    case 'suspect':
-      return describeBulkChange(event);
     default:
-      return unreachable(event);
+      // This includes the kinds of bulk change that only a newer member knows.
+      return describeBulkChange(event);
   }
 }
 

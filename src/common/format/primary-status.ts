@@ -12,7 +12,7 @@ const DESCRIPTIONS: Readonly<Record<PrimaryStatus, string>> = {
 
 /** Returns the predicate of a sentence about an instance, such as "is the primary". */
 export function describePrimaryStatus(status: PrimaryStatus): string {
-  return DESCRIPTIONS[status];
+  return DESCRIPTIONS[status] ?? `has the primary status ${status}`;
 }
 
 /**

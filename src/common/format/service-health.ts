@@ -34,10 +34,10 @@ const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
 
 /**
  * Describes the reason for a service's health, such as "30 % of the calls fail". Empty for a
- * healthy service that has instances.
+ * healthy service that has instances. A reason that only a newer member knows is returned as it is.
  */
 export function describeHealthReason(summary: Summary): string {
-  return REASONS[summary.reason](summary);
+  return REASONS[summary.reason]?.(summary) ?? summary.reason;
 }
 
 /** Describes a service's health with its reason, such as "degraded, 30 % of the calls fail". */

@@ -24,6 +24,8 @@ type Subject = Instance & TrafficContext;
 type Text = readonly [cause: string, hint: string];
 
 const REGISTER_AGAIN = 'have its server register again';
+/** The hint for a reason that only a newer member knows. */
+const UPGRADE = 'upgrade rollcall, which does not know that reason';
 /** The share that a suggested split gives an idle version. It is small, as it may be faulty. */
 const SUGGESTED_PERCENT = 5;
 
@@ -70,7 +72,8 @@ export function describeTraffic(
   { receivesTraffic, reasons }: TrafficExplanation,
   context: TrafficContext = {},
 ): InstanceExplanation {
-  const texts = reasons.map((reason) => TEXT_BY_REASON[reason]({ ...instance, ...context }));
+  const subject = { ...instance, ...context };
+  const texts = reasons.map((reason) => TEXT_BY_REASON[reason]?.(subject) ?? [reason, UPGRADE]);
   const causes = texts.map(([cause]) => cause).join(', and ');
   const explanation = receivesTraffic
     ? `receives traffic${describeFallback(instance, causes, context)}`

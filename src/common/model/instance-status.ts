@@ -130,7 +130,8 @@ function toState(
 /** Returns the condition of the first reason. A timeout never hides a known failure. */
 export function getCondition(status: Reasons): Condition {
   const first = status.reasons?.[0];
-  const condition = first === undefined ? 'healthy' : CONDITION_BY_REASON[first];
+  // For a reason that only a newer member knows, the state decides.
+  const condition = (first && CONDITION_BY_REASON[first]) ?? 'healthy';
   return condition === 'timed_out' && hasFailure(status) ? 'excluded' : condition;
 }
 

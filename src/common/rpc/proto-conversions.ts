@@ -30,7 +30,7 @@ import {
   toAdapterExtension,
   toClientExtension,
 } from '../model/instance-extension.js';
-import { parseReasons } from '../model/instance-status.js';
+import { parseReasons, type StatusReason } from '../model/instance-status.js';
 import {
   type NodeKind,
   type NodeStat,
@@ -169,6 +169,11 @@ function fromCheckMessage(message: wire.HealthCheck): HealthCheck {
   };
 }
 
+/** The reasons that only a newer member knows come last, so that they are printed but decide nothing. */
+function fromReasonNames(names: readonly string[]): readonly StatusReason[] {
+  return [...new Set([...parseReasons(names), ...(names as readonly StatusReason[])])];
+}
+
 function fromProberMessage({ member, outcome }: wire.Prober): Prober {
   return { member, outcome: PROBER_OUTCOMES.find((name) => name === outcome) ?? 'unreachable' };
 }
@@ -279,7 +284,7 @@ export function fromInstanceMessage(message: wire.Instance): Instance {
     ...(maintenance.length > 0 && { maintenance: maintenance.map(fromMaintenanceMessage) }),
     ...(annotations && { annotations }),
     ...(message.region && { region: message.region }),
-    ...(message.reasons.length > 0 && { reasons: parseReasons(message.reasons) }),
+    ...(message.reasons.length > 0 && { reasons: fromReasonNames(message.reasons) }),
     ...(message.suspect && { suspect: true as const }),
   };
 }
