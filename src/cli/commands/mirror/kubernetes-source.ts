@@ -7,8 +7,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { applySpecDefaults } from '../../../common/catalog/registration-spec.js';
-import { validateProtocol } from '../../../common/codec/instance-address.js';
 import { asString, parseObject } from '../../../common/codec/untrusted-json.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import {
   KUBERNETES_LIST_CHARACTERS_MAX,
   KUBERNETES_PAGES_MAX,
@@ -21,6 +21,16 @@ import {
 import { fetchDirectly } from '../../../common/security/direct-fetch.js';
 import { loadServiceAccountCredentials } from '../../../common/security/kubernetes-service-account.js';
 import { EXPORT_LINE_BYTES_MAX } from '../../limits.js';
+import {
+  comparePortNames,
+  inferProtocol,
+  isOperationsPort,
+  listTcpPorts,
+  PORT_LABEL,
+  type Port,
+  PortHistory,
+  type TcpPort,
+} from './kubernetes-ports.js';
 import { toDigest } from './source-identity.js';
 import {
   decodeBodyStream,
@@ -60,6 +70,8 @@ export class KubernetesSource implements MirrorSource {
   readonly #endpoint: string;
   readonly #namespace: string;
   readonly #serviceAccountDir: string | undefined;
+  /** It outlasts a failed watch, because it remembers what the slices no longer show. */
+  readonly #slices: EndpointSliceCache;
 
   /**
    * `namespace` is empty for all namespaces. `serviceAccountDir` contains the credentials; it is
@@ -70,17 +82,18 @@ export class KubernetesSource implements MirrorSource {
     this.#endpoint = endpoint;
     this.#namespace = namespace;
     this.#serviceAccountDir = serviceAccountDir;
+    this.#slices = new EndpointSliceCache(namespace === '');
   }
 
   async *watch(signal: AbortSignal): AsyncGenerator<SourceListReader> {
-    const slices = new EndpointSliceCache(this.#namespace === '');
+    const slices = this.#slices;
     while (!signal.aborted) {
       const pause = sleep(LIST_PAUSE_MS, undefined, { signal });
       pause.catch(() => {});
       const identity = await this.#readIdentity();
       const { items, version } = await this.#list(signal);
       slices.replace(items);
-      const readList: SourceListReader = (others) => ({ ...slices.list(others), identity });
+      const readList: SourceListReader = (...catalog) => ({ ...slices.list(...catalog), identity });
       yield readList;
       for await (const event of this.#watch(version, signal)) {
         // The API server no longer has the changes since this resource version, so relist.
@@ -215,42 +228,34 @@ interface Conditions {
   readonly terminating?: boolean | null;
 }
 
-interface Port {
-  readonly name?: string | null;
-  readonly port?: number | null;
-  readonly protocol?: string | null;
-  readonly appProtocol?: string | null;
-}
-
-type NumberedPort = Port & { readonly port: number };
-
 interface SliceEvent {
   readonly type: string;
   readonly object: EndpointSlice;
 }
 
-/** An EndpointSlice converted to catalog instances. */
 interface ParsedSlice {
   readonly version: string;
   readonly service: string;
   readonly addressType: string;
   readonly hasEndpoints: boolean;
-  /** The name of the port that its instances have. Undefined if it has no TCP port. */
-  readonly portName: string | undefined;
+  /** The TCP ports, in order of preference. */
+  readonly ports: readonly TcpPort[];
+  /** The name of the callers' port, if a label of the Service gives it. */
+  readonly labeledPort: string | undefined;
+  /** Returns the same objects for the same port. */
+  toInstances(port: TcpPort): readonly InstanceSpec[];
+}
+
+/** An EndpointSlice converted to catalog instances. */
+interface SliceInstances extends ParsedSlice {
+  /** The port that its instances have. Undefined if it has no suitable one. */
+  readonly port: TcpPort | undefined;
   readonly instances: readonly InstanceSpec[];
 }
 
 const SERVICE_LABEL = 'kubernetes.io/service-name';
 /** The Service of the Kubernetes API servers. It is not mirrored. */
 const API_SERVER_SERVICE = 'default/kubernetes';
-/**
- * Port name prefixes in order of preference, used to choose the primary port of a Service that has
- * several.
- */
-const PREFERRED_PROTOCOLS = ['http', 'https', 'grpc', 'grpcs'];
-/** Matches the names of metrics, health and admin ports, which serve no application traffic. */
-const OPERATIONS_PORT =
-  /\b(?:metrics?|prom|prometheus|exporter|monitoring|healthz?|admin|management|debug|pprof)\b/;
 
 /**
  * Cache of the EndpointSlices, from which the instance list is derived. A pod may move between
@@ -262,6 +267,8 @@ export class EndpointSliceCache {
   #slices = new Map<string, ParsedSlice>();
   /** The listed pods that have been ready, as SERVICE/ID. */
   #startedPods = new Set<string>();
+  /** By service. Kubernetes keeps an empty slice for a Service without pods, and so its history. */
+  #portHistories = new Map<string, PortHistory>();
 
   /** If `allNamespaces` is true, service names are qualified with their namespace. */
   constructor(allNamespaces: boolean) {
@@ -284,9 +291,26 @@ export class EndpointSliceCache {
     else this.#set(object);
   }
 
-  /** `otherServices` have a healthy instance that is not from this mirror. */
-  list(otherServices: ReadonlySet<string> = new Set()): SourceList {
-    const { copied, unusable } = selectByPort([...this.#slices.values()]);
+  /** The parameters are those of a `SourceListReader`. */
+  list(
+    otherServices: ReadonlySet<string> = new Set(),
+    copies: readonly InstanceSpec[] = [],
+  ): SourceList {
+    const copied: SliceInstances[] = [];
+    const unusable: string[] = [];
+    const previousHistories = this.#portHistories;
+    this.#portHistories = new Map();
+    const copyByService = new Map(copies.map((copy) => [copy.service, copy]));
+    for (const [service, slices] of Map.groupBy(this.#slices.values(), (it) => it.service)) {
+      const history = previousHistories.get(service) ?? new PortHistory();
+      const copy = copyByService.get(service);
+      if (copy !== undefined && history.firstName === undefined) history.addCopy(copy);
+      const { port, selected, error } = selectByPort(slices, history);
+      if (port !== undefined) history.add(port);
+      this.#portHistories.set(service, history);
+      copied.push(...selected);
+      if (error !== undefined) unusable.push(`${service}: ${error}`);
+    }
     const instancesByAddress = new Map<string, InstanceSpec>();
     for (const instance of selectAddressFamily(copied)) {
       const addressKey = `${instance.service} ${instance.address} ${instance.port}`;
@@ -331,7 +355,7 @@ export class EndpointSliceCache {
  * Lists a dual-stack pod, which is in one slice per address family, only with its IPv4 address.
  * Endpoints that name no pod cannot be matched, so those of one Service count as one pod.
  */
-function selectAddressFamily(slices: readonly ParsedSlice[]): InstanceSpec[] {
+function selectAddressFamily(slices: readonly SliceInstances[]): InstanceSpec[] {
   const toPodKey = ({ service, id, address }: InstanceSpec): string =>
     id === address ? service : `${service}/${id}`;
   const ipv4Slices = slices.filter(({ addressType }) => addressType === 'IPv4');
@@ -358,35 +382,37 @@ function withLastResort(
 }
 
 /**
- * Selects one port name for each Service, and the slices that have it. Pods that lack a named target
+ * Selects one port name for a Service, and the slices that have it. Pods that lack a named target
  * port, such as workers that match the selector, are in slices of their own.
  */
-function selectByPort(slices: readonly ParsedSlice[]) {
-  const best = new Map<string, ParsedSlice>();
-  for (const slice of slices) {
-    const other = best.get(slice.service);
-    if (slice.instances.length > 0 && (other === undefined || compareSlices(slice, other) < 0))
-      best.set(slice.service, slice);
-  }
-  const errors = new Set<string>();
-  const copied = slices.filter(({ service, portName, hasEndpoints }) => {
-    const name = best.get(service)?.portName;
-    if (hasEndpoints && name === undefined)
-      errors.add(`${service}: its Service defines no TCP port`);
-    else if (hasEndpoints && name !== portName)
-      errors.add(`${service}: some of its pods lack the port "${name}"`);
-    return name === portName;
-  });
-  return { copied, unusable: [...errors] };
+function selectByPort(slices: readonly ParsedSlice[], history: PortHistory) {
+  const populated = slices
+    .filter(({ hasEndpoints }) => hasEndpoints)
+    .map((slice): SliceInstances => {
+      const { ports, labeledPort } = slice;
+      const port = labeledPort
+        ? ports.find(({ name }) => name === labeledPort)
+        : history.select(ports);
+      return { ...slice, port, instances: port ? slice.toInstances(port) : [] };
+    });
+  const port = populated.filter((it) => it.instances.length > 0).sort(compareSlices)[0]?.port;
+  const selected = populated.filter((it) => port !== undefined && it.port?.name === port.name);
+  if (selected.length === populated.length) return { port, selected };
+  const name = port?.name ?? populated[0]!.labeledPort ?? history.firstName;
+  const error =
+    name === undefined
+      ? 'its Service defines no TCP port'
+      : `some of its pods lack the port "${name}"`;
+  return { port, selected, error };
 }
 
 /** Prefers the port of ready pods, or a rollout that renames the port would drop the old pods early. */
-function compareSlices(a: ParsedSlice, b: ParsedSlice): number {
-  const [nameA, nameB] = [a.portName!, b.portName!];
+function compareSlices(a: SliceInstances, b: SliceInstances): number {
+  const [nameA, nameB] = [a.port!.name, b.port!.name];
   return (
-    Number(OPERATIONS_PORT.test(nameA)) - Number(OPERATIONS_PORT.test(nameB)) ||
+    Number(isOperationsPort(nameA)) - Number(isOperationsPort(nameB)) ||
     Number(b.instances.some(isHealthy)) - Number(a.instances.some(isHealthy)) ||
-    comparePorts({ name: nameA }, { name: nameB })
+    comparePortNames(nameA, nameB)
   );
 }
 
@@ -397,20 +423,30 @@ function sliceKey({ metadata }: EndpointSlice): string {
 function parseSlice(slice: EndpointSlice, service: string): ParsedSlice {
   const { addressType, metadata } = slice;
   const endpoints = slice.endpoints ?? [];
-  const ports = (slice.ports ?? []).filter(isTcp).sort(comparePorts);
-  const [primaryPort] = ports;
-  const hasEndpoints = endpoints.length > 0;
-  const sliceInfo = { version: metadata.resourceVersion, service, addressType, hasEndpoints };
-  if (primaryPort === undefined) return { ...sliceInfo, portName: undefined, instances: [] };
-  const namedPorts = ports.flatMap(({ name, port }) => (name ? [[name, port] as const] : []));
+  const ports = listTcpPorts(slice.ports ?? []);
   const commonFields = {
     service,
-    port: primaryPort.port,
-    protocol: inferProtocol(primaryPort),
-    ports: Object.fromEntries(namedPorts),
+    ports: Object.fromEntries(ports.flatMap(({ name, port }) => (name ? [[name, port]] : []))),
     tags: labelsToTags(metadata.labels ?? {}),
   };
-  const instances = endpoints.flatMap((endpoint) => {
+  return {
+    version: metadata.resourceVersion,
+    service,
+    addressType,
+    hasEndpoints: endpoints.length > 0,
+    ports,
+    labeledPort: metadata.labels?.[PORT_LABEL],
+    toInstances: memoizeWeak((port: TcpPort) =>
+      toInstances(endpoints, { ...commonFields, port: port.port, protocol: inferProtocol(port) }),
+    ),
+  };
+}
+
+function toInstances(
+  endpoints: readonly Endpoint[],
+  commonFields: Omit<Parameters<typeof applySpecDefaults>[0], 'id' | 'address'>,
+): InstanceSpec[] {
+  return endpoints.flatMap((endpoint) => {
     const [address] = endpoint.addresses;
     if (address === undefined) return [];
     const { conditions, zone } = endpoint;
@@ -424,47 +460,6 @@ function parseSlice(slice: EndpointSlice, service: string): ParsedSlice {
     if (conditions?.terminating && conditions.serving) stillServing.add(instance);
     return [instance];
   });
-  return { ...sliceInfo, portName: primaryPort.name ?? '', instances };
-}
-
-function isTcp(port: Port): port is NumberedPort {
-  return (port.protocol ?? 'TCP') === 'TCP' && typeof port.port === 'number';
-}
-
-/**
- * Orders ports by purpose and protocol preference, then by name, because their order differs
- * between slices of the same Service.
- */
-function comparePorts(a: Port, b: Port): number {
-  const [nameA, nameB] = [a.name ?? '', b.name ?? ''];
-  return (
-    Number(OPERATIONS_PORT.test(nameA)) - Number(OPERATIONS_PORT.test(nameB)) ||
-    protocolRank(nameA) - protocolRank(nameB) ||
-    (nameA < nameB ? -1 : 1)
-  );
-}
-
-function protocolRank(name: string): number {
-  const rank = PREFERRED_PROTOCOLS.indexOf(portNamePrefix(name));
-  return rank < 0 ? PREFERRED_PROTOCOLS.length : rank;
-}
-
-/**
- * Returns the part of a port name before the first dash. Names such as "http-api" and "grpc-orders"
- * are common.
- */
-function portNamePrefix(name: string): string {
-  return name.split('-')[0]!;
-}
-
-function inferProtocol({ name, appProtocol }: Port): string | undefined {
-  const declaredProtocol = (appProtocol ?? '').replace(/^kubernetes\.io\//, '').toLowerCase();
-  // h2c is HTTP/2 without TLS.
-  if (declaredProtocol === 'h2c') return 'http';
-  // Not every value is a URL scheme: a vendor's protocol has a name such as example.com/mcp.
-  if (validateProtocol(declaredProtocol) === undefined) return declaredProtocol;
-  const prefix = portNamePrefix(name ?? '');
-  return PREFERRED_PROTOCOLS.includes(prefix) ? prefix : undefined;
 }
 
 /** Converts labels to tags, omitting labels with a prefix (a slash), which belong to tools. */

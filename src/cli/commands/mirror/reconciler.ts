@@ -11,7 +11,7 @@ import type { Client } from '../../../client/index.js';
 import { instancePath, SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { exponentialDelayMs } from '../../../common/lib/backoff.js';
 import { isRollcallError } from '../../../common/model/errors.js';
-import { isHealthy } from '../../../common/model/instance.js';
+import { type Instance, isHealthy } from '../../../common/model/instance.js';
 import { MIRRORED_FROM } from '../../../common/model/instance-extension.js';
 import { isTransient } from '../../../common/model/registration-errors.js';
 import { CopyRegistrations } from './copy-registrations.js';
@@ -195,9 +195,11 @@ export class Mirror {
     if (update === undefined) return false;
     try {
       const otherServices = new Set<string>();
+      const copies: Instance[] = [];
       for (const it of this.#catalog!.instances.values())
-        if (isHealthy(it) && it.tags[MIRRORED_FROM] !== this.#tag) otherServices.add(it.service);
-      const list = update.read(otherServices);
+        if (it.tags[MIRRORED_FROM] === this.#tag) copies.push(it);
+        else if (isHealthy(it)) otherServices.add(it.service);
+      const list = update.read(otherServices, copies);
       const { specs, unusable } = this.#copier.copy(list);
       this.#identity = `${this.#source.name} as ${list.identity}`;
       desired.replace(specs, { nowMs, isFirst: update.isFirst, graceMs: this.#source.graceMs });

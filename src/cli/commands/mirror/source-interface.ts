@@ -31,9 +31,13 @@ export interface SourceList {
 
 /**
  * Returns the source's current list. It is built lazily, so updates that are never read cost
- * nothing. `otherServices` have a healthy instance that is not from this mirror.
+ * nothing. `otherServices` have a healthy instance that is not from this mirror, and `copies` are
+ * the instances that it or its predecessor has in the catalog.
  */
-export type SourceListReader = (otherServices?: ReadonlySet<string>) => SourceList & {
+export type SourceListReader = (
+  otherServices?: ReadonlySet<string>,
+  copies?: readonly InstanceSpec[],
+) => SourceList & {
   /** The identity with which the list was read. It is stored and printed, so it has no secret. */
   readonly identity: string;
 };

@@ -160,6 +160,65 @@ test.each([
   },
 );
 
+/** The ports of one pod, by name. Null stands for the empty slice of a Service without pods. */
+type PodPorts = Readonly<Record<string, number>> | null;
+
+function toSlices(pods: readonly PodPorts[]): EndpointSlice[] {
+  return pods.map((numbers, i) => {
+    const ports = Object.entries(numbers ?? {}).map(([name, port]) => ({ name, port }));
+    const base = slice(`web-${i}`, numbers && [pod(`p${i}`, `10.0.0.${i + 1}`)], { ports });
+    return { ...base, metadata: { ...base.metadata, resourceVersion: JSON.stringify(numbers) } };
+  });
+}
+
+const WEB = { http: 80, metrics: 91 };
+const WORKER = { metrics: 91 };
+
+test.each<[string, PodPorts[][], string[]]>([
+  ['only workers are left', [[WEB, WORKER], [WORKER], [WEB, WORKER]], ['80', '', '80']],
+  ['workers return first', [[WEB], [null], [WORKER]], ['80', '', '']],
+  ['workers were deployed first', [[WORKER], [WORKER, WEB]], ['91', '80']],
+  ['it has only ever had a metrics port', [[WORKER], [WORKER]], ['91', '91']],
+  ['it gains a preferred port', [[{ grpc: 50 }], [{ grpc: 50, http: 80 }]], ['50', '50']],
+  ['a rollout adds one', [[{ grpc: 50 }], [{ grpc: 50 }, { grpc: 51, http: 80 }]], ['50', '50,51']],
+  ['its only port gets a name', [[{ '': 50 }], [{ rpc: 50, http: 80 }]], ['50', '50']],
+  ['its port is replaced', [[{ grpc: 50 }], [{ http: 80 }]], ['50', '80']],
+  ['its port returns', [[WEB], [{ grpc: 50 }], [{ ...WEB, grpc: 50 }]], ['80', '50', '80']],
+  ['it is created anew', [[{ grpc: 50 }], [], [{ grpc: 50, http: 80 }]], ['50', '', '80']],
+])("the copies of a Service have the callers' port when %s", (_, steps, expected) => {
+  const cache = new EndpointSliceCache(false);
+  const ports = steps.map((pods) => {
+    cache.replace(toSlices(pods));
+    return cache
+      .list()
+      .instances.map(({ port }) => port)
+      .join();
+  });
+  expect(ports).toEqual(expected);
+});
+
+test('a mirror that takes over keeps the port of the copies in the catalog', () => {
+  const listAfter = (before: PodPorts, after: PodPorts) => {
+    const cache = new EndpointSliceCache(false);
+    cache.replace(toSlices([after]));
+    return cache.list(new Set(), read(...toSlices([before])).instances);
+  };
+  expect(listAfter({ grpc: 50 }, { grpc: 50, http: 80 }).instances).toMatchObject([{ port: 50 }]);
+  expect(listAfter({ '': 50 }, { rpc: 50, http: 80 }).instances).toMatchObject([{ port: 50 }]);
+  expect(listAfter(WEB, WORKER)).toEqual({ instances: [], unusable: [mentioning('web', 'http')] });
+});
+
+test("a label of the Service names the callers' port, whatever was copied before", () => {
+  const cache = new EndpointSliceCache(false);
+  const slices = toSlices([{ ...WEB, grpc: 50 }, WORKER]);
+  cache.replace(slices);
+  expect(cache.list().instances).toMatchObject([{ port: 80 }]);
+  const labels = { [SERVICE]: 'web', 'rollcall/port': 'grpc' };
+  for (const it of slices)
+    cache.applyEvent({ type: 'MODIFIED', object: { ...it, metadata: { ...it.metadata, labels } } });
+  expect(cache.list().instances).toMatchObject([{ port: 50, protocol: 'grpc' }]);
+});
+
 test('when two EndpointSlices list the same address, the ready endpoint wins in either order', () => {
   const starting = { addresses: ['10.0.0.1'], conditions: { ready: false } };
   const [manualSlice, mirroredSlice] = [
