@@ -490,13 +490,14 @@ export class Member implements MemberApi, TransportHandler {
   }
 
   #perform(effects: Effects): void {
+    // A commit waits for the disk, which can work while the messages are encoded and sent.
+    for (const persist of effects.persists) this.#persist(persist);
     const peers = this.core.peers.takeLinkTargets();
     if (peers !== undefined) this.#deps.transport.setPeers(peers);
     for (const [to, messages] of effects.sends) this.#deps.transport.send(to, messages);
     this.#disconnectRemovedMembers();
     const { fence } = effects;
     if (fence !== undefined) return this.#fence(describeDigestMismatch(fence), fence);
-    for (const persist of effects.persists) this.#persist(persist);
     if (effects.install !== undefined) this.#install(effects.install);
     if (effects.liftQuarantine) this.#liftQuarantine();
   }

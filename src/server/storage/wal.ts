@@ -302,7 +302,8 @@ class Wal {
 
   async #write(batch: Batch): Promise<void> {
     try {
-      await this.#rotateIfFull(batch);
+      // Nothing else is awaited before the write, so the disk starts while the caller continues.
+      if (!this.#hasRoomFor(batch)) await this.#rotate(batch.positionBefore, batch.hardStateBefore);
       const startedMs = this.#options.clock?.nowMs() ?? 0;
       await this.#current.append(batch.writer, batch.hardState);
       if (this.#options.clock) {
@@ -319,10 +320,9 @@ class Wal {
     batch.resolve();
   }
 
-  async #rotateIfFull(batch: Batch): Promise<void> {
+  #hasRoomFor(batch: Batch): boolean {
     const end = this.#current.end + batch.writer.length;
-    if (end <= (this.#options.segmentBytes ?? LOG_SEGMENT_BYTES)) return;
-    await this.#rotate(batch.positionBefore, batch.hardStateBefore);
+    return end <= (this.#options.segmentBytes ?? LOG_SEGMENT_BYTES);
   }
 
   /**
