@@ -363,6 +363,8 @@ export class InstanceTable {
   /** A local client's registration ends when its token is revoked. All others are retried. */
   #onRegistrationError(entry: Entry, error: RollcallError): void {
     const { spec, file, isDelegated } = entry.record;
+    // The JWT may still be valid. The response to the reconnection decides.
+    if (error.reason === 'ISSUER_CHANGED') return;
     if (hasClientToken(entry.record)) {
       if (error.code === 'DENIED') {
         const context = isDelegated ? 'its token has expired, and the agent cannot keep it: ' : '';

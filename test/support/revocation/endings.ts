@@ -18,6 +18,8 @@ export interface Credential {
   change(): Promise<unknown>;
   /** A token of the same identity that is valid after the change. */
   readonly newToken?: string;
+  /** True if the token still authenticates after the change, with other identities. */
+  readonly staysValid?: boolean;
 }
 
 export interface Ending {
@@ -63,7 +65,7 @@ interface JwtContext extends RevocationCluster {
   setRule(fields: Partial<IssuerOptions>, name?: string): Promise<unknown>;
 }
 
-interface JwtOptions {
+interface JwtOptions extends Pick<Credential, 'staysValid'> {
   readonly isInline?: boolean;
   readonly newKid?: string;
   /** Whether a token that the new key signed is valid after the change. */
@@ -76,7 +78,7 @@ const toJwks = (keys: readonly object[]) => JSON.stringify({ keys });
 function withJwt(
   effect: Effect,
   change: (context: JwtContext) => unknown,
-  { isInline = false, newKid = 'second', isRotation = false }: JwtOptions = {},
+  { isInline = false, newKid = 'second', isRotation = false, staysValid = false }: JwtOptions = {},
 ): Ending {
   return {
     effect,
@@ -97,6 +99,7 @@ function withJwt(
       return {
         token,
         change: async () => change({ ...cluster, oldKeys, newKeys, setRule }),
+        staysValid,
         ...(isRotation && { newToken }),
       };
     },
@@ -127,6 +130,7 @@ async function publish(context: JwtContext, keys: readonly object[]): Promise<vo
 }
 
 const INLINE = { isInline: true };
+const STAYS_VALID = { staysValid: true };
 const ROTATION = { isRotation: true };
 const SAME_KID = { isRotation: true, newKid: 'first' };
 const pinNewKeys = ({ setRule, newKeys }: JwtContext) => setRule({ keys: toJwks(newKeys) });
@@ -170,11 +174,19 @@ export const ENDINGS: Readonly<Record<string, Ending>> = {
     INLINE,
   ),
   'the audience changes': withJwt('outdated', ({ setRule }) => setRule({ audience: 'other' })),
-  'the groups claim changes': withJwt('outdated', ({ setRule }) => setRule({ groupsClaim: '' })),
+  'the groups claim changes': withJwt(
+    'outdated',
+    ({ setRule }) => setRule({ groupsClaim: '' }),
+    STAYS_VALID,
+  ),
   'the username claim changes': withJwt('outdated', ({ setRule }) =>
     setRule({ usernameClaim: 'upn' }),
   ),
-  'another rule takes precedence': withJwt('outdated', ({ setRule }) => setRule({}, 'before')),
+  'another rule takes precedence': withJwt(
+    'outdated',
+    ({ setRule }) => setRule({}, 'before'),
+    STAYS_VALID,
+  ),
   'a key leaves the rule': withJwt('outdated', pinNewKeys, { ...INLINE, ...ROTATION }),
   'a key of the rule is replaced under its ID': withJwt('outdated', pinNewKeys, {
     ...INLINE,

@@ -37,8 +37,8 @@ const REMAINING_KINDS: Readonly<Record<Effect, readonly RegistrationKind[]>> = {
 /** The kinds that are still there after their timeout. A valid credential would renew them. */
 const FINAL_KINDS: Readonly<Partial<Record<Effect, readonly RegistrationKind[]>>> = {
   leaked: [],
-  expired: ['agent', 'consul'],
-  outdated: ['agent', 'consul'],
+  expired: ['consul'],
+  outdated: ['consul'],
 };
 
 /** Opens each column that the credential can use, in turn, and returns the results by name. */
@@ -152,6 +152,9 @@ export async function checkEnding({ effect, grant }: Ending, hasRelays: boolean)
   const finalKinds = FINAL_KINDS[effect];
   if (finalKinds === undefined) return;
   await time.advance(TIMEOUT_MS);
-  await poll(() => listRegistrations(cluster)).toEqual(selectRegistrations(finalKinds));
+  // An agent keeps the instances of a token that has expired, but not of one that is denied.
+  const isKeptByAgent = effect !== 'leaked' && !credential.staysValid;
+  const kinds = isKeptByAgent ? [...finalKinds, 'agent' as const] : finalKinds;
+  await poll(() => listRegistrations(cluster)).toEqual(selectRegistrations(kinds));
   if (expectRenewed) await expectRenewed();
 }
