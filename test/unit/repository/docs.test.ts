@@ -1,5 +1,5 @@
 /** Checks that reference documents list exactly the items that the code defines. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { readIndex } from '../../../scripts/docs-index.mjs';
 import { listFiles, listUiDocuments } from '../../../scripts/staleness.mjs';
@@ -63,6 +63,16 @@ test.each(['sdk', 'production', 'consul-migration'])(
     expect(read(`docs/guides/${name}.md`).match(/\S+/g)!.length).toBeLessThanOrEqual(2_500);
   },
 );
+
+test('no page has a calendar date, and all pages together have at most 120,000 words', () => {
+  const files = [
+    ...readdirSync(new URL('../../../', import.meta.url)),
+    ...['cluster', 'docs', 'scripts'].flatMap((dir) => listFiles(dir)),
+  ];
+  const pages = files.filter((file) => file.endsWith('.md') && !file.includes('node_modules/'));
+  expect(pages.filter((page) => /\b20\d\d-\d\d-\d\d\b/.test(read(page)))).toEqual([]);
+  expect(pages.map(read).join(' ').match(/\S+/g)!.length).toBeLessThanOrEqual(120_000);
+});
 
 test('package.json denies the install script of every dependency that has one', () => {
   const { packages } = JSON.parse(read('package-lock.json'));

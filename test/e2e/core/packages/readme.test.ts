@@ -47,6 +47,8 @@ const START: string = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'
 const DEMO = blockWith('console', '$ npm start');
 const REGISTER = blockWith('js', 'register(');
 const DISCOVER = blockWith('js', 'discover(');
+const WATCH = blockWith('js', 'watchInstances(');
+const WORKER = blockWith('js', '.share(');
 const WRAPPED = blockWith('console', 'rollcall register');
 const AGENT = blockWith('sh', 'rollcall agent');
 
@@ -118,7 +120,7 @@ afterAll(async () => {
 test('the README contains only the code blocks that tests run', () => {
   // test/compat/packages/sources.test.ts runs the block that installs.
   expect(BLOCKS.map(({ language }) => language).sort()).toEqual(
-    ['console', 'console', 'js', 'js', 'sh', 'sh'].sort(),
+    ['console', 'console', 'js', 'js', 'js', 'js', 'sh', 'sh'].sort(),
   );
   expect(START).toBe('exec node dist/command/main.js dev --demo');
 });
@@ -217,6 +219,27 @@ describe("commands and programs run in the demo's directory", () => {
     );
     const caller = startModule('discover.mjs', DISCOVER);
     expect(await waitForOutput(caller, /^hi$/m)).toBe('hi');
+  });
+
+  test('the README watch example prints the join and the leave of a server', async () => {
+    const watcher = startModule('watch.mjs', WATCH);
+    await waitForOutput(watcher, /^snapshot \[/m);
+    const server = startModule('register.mjs', REGISTER);
+    const id = (await waitForOutput(watcher, /^join \S+$/m)).split(' ')[1];
+    server.kill('SIGTERM');
+    expect(await waitForOutput(watcher, new RegExp(`^leave ${id}$`, 'm'))).toBe(`leave ${id}`);
+  });
+
+  test('a second README worker takes over two of the four keys', async () => {
+    const first = startModule('worker.mjs', WORKER);
+    await waitForOutput(first, /(start \w\n){4}/);
+    const second = startModule('worker.mjs', WORKER);
+    const [stopped, started] = await Promise.all([
+      waitForOutput(first, /(stop \w\n){2}/),
+      waitForOutput(second, /(start \w\n){2}/),
+    ]);
+    const listKeys = (output: string) => output.match(/\w$/gm)!.sort();
+    expect(listKeys(started)).toEqual(listKeys(stopped));
   });
 });
 
