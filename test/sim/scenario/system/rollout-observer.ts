@@ -33,9 +33,9 @@ export function observeRollouts(system: System): void {
       sim.onServing(({ member }) => {
         const { versions } = member.core.parts;
         const onApplied = versions.onApplied.bind(versions);
-        versions.onApplied = (events) => {
-          onApplied(events);
-          events.forEach(observe);
+        versions.onApplied = (entry) => {
+          onApplied(entry);
+          entry.events.forEach(observe);
         };
       });
   };
