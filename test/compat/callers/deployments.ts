@@ -63,6 +63,7 @@ export async function drainAround(
     'drain',
     `${service}/${id}`,
     '--delay=1ms',
+    '--timeout=1m',
     '--',
     ...command,
   ];

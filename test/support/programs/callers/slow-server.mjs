@@ -32,5 +32,6 @@ if (service === undefined) {
   process.on('SIGTERM', () => process.exit());
 } else {
   const { connect } = await import('../../../../dist/client/index.js');
-  await connect().register(service, server, { id, protocol });
+  // Dozens of servers start together, so the default deadline could pass before this one connects.
+  await connect(undefined, { timeoutMs: 120_000 }).register(service, server, { id, protocol });
 }
