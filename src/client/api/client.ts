@@ -52,7 +52,8 @@ export interface ClientOptions {
   readonly learnMembers?: boolean | undefined;
   /**
    * If true, calls fail as soon as no endpoint is reachable instead of waiting until their
-   * deadline. A sole endpoint may be a load balancer, and gets five attempts. Default: false.
+   * deadline. A member that is only slow counts as reachable. A sole endpoint may be a load balancer,
+   * and gets five attempts. Default: false.
    */
   readonly failFast?: boolean | undefined;
   /**

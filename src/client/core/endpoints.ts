@@ -40,6 +40,8 @@ interface EndpointRecord {
   /** End of the backoff period. The endpoint is not retried before this time. */
   backoffUntilMs: number;
   failedAtMs: number;
+  /** True if it accepted the connection that failed last, and then did not respond in time. */
+  wasSlow: boolean;
   /** Message of the last failure. Cleared when a connection succeeds. */
   lastError: string | undefined;
   /** The cluster epoch that this endpoint last reported, or undefined if it has reported none. */
@@ -83,11 +85,14 @@ export class Endpoints {
     return [...this.#records.values()].every(({ failures }) => failures > 0);
   }
 
-  /** True if an endpoint may be a load balancer whose next connection leads to another member. */
-  get mayReachOtherMember(): boolean {
+  /**
+   * True if another attempt may succeed, because a member was only slow, or because an endpoint may
+   * be a load balancer whose next connection leads to another member.
+   */
+  get isWorthRetrying(): boolean {
     return [...this.#records.values()].some(
-      ({ endpoint, failures }) =>
-        failures < LOAD_BALANCER_ATTEMPTS && this.mayBeLoadBalancer(endpoint),
+      ({ endpoint, failures, wasSlow }) =>
+        wasSlow || (failures < LOAD_BALANCER_ATTEMPTS && this.mayBeLoadBalancer(endpoint)),
     );
   }
 
@@ -189,7 +194,7 @@ export class Endpoints {
     record.lastError = undefined;
   }
 
-  recordFailure(endpoint: string, nowMs: number, reason?: string): void {
+  recordFailure(endpoint: string, nowMs: number, reason?: string, wasSlow = false): void {
     const record = this.#records.get(endpoint);
     if (record === undefined) return;
     // One failure at a load balancer says nothing about the other members behind it.
@@ -199,6 +204,7 @@ export class Endpoints {
     record.backoffUntilMs = nowMs + (record.isForeign ? FOREIGN_RETRY_MS : backoffMs);
     record.failures++;
     record.failedAtMs = nowMs;
+    record.wasSlow = wasSlow;
     record.lastError = reason;
   }
 
@@ -275,6 +281,7 @@ export class Endpoints {
       failures: 0,
       backoffUntilMs: 0,
       failedAtMs: 0,
+      wasSlow: false,
       lastError: undefined,
       clusterEpoch: undefined,
       isForeign: false,

@@ -153,13 +153,14 @@ export class MemberConnections {
   }
 
   /**
-   * True if every endpoint has been tried and none is responding. One failed connection through a
-   * load balancer says nothing about the other members, whereas a member's rejection is a response.
+   * True if every endpoint has been tried and none is reachable. A slow member is reachable, and a
+   * load balancer may lead to other members, whereas a member's rejection is final.
    */
   get haveAllEndpointsFailed(): boolean {
     const { endpoints } = this.#options;
     if (this.#active?.firstResponseAtMs !== undefined || !endpoints.allFailed) return false;
-    return this.lastError?.code !== 'UNAVAILABLE' || !endpoints.mayReachOtherMember;
+    const code = this.lastError?.code;
+    return (code !== 'UNAVAILABLE' && code !== 'TIMEOUT') || !endpoints.isWorthRetrying;
   }
 
   describe(): ClientDescription['endpoints'] {
@@ -274,7 +275,7 @@ export class MemberConnections {
    * Abandons the active connection because it failed, hung or was closed by the member. Does
    * nothing if `channel` is no longer active. A candidate takes its place.
    */
-  abandon(channel: Channel, error: RollcallError): void {
+  abandon(channel: Channel, error: RollcallError, isSilent = error.code === 'TIMEOUT'): void {
     const link = this.#active;
     if (link === undefined || link.channel !== channel) return;
     const { endpoint } = channel;
@@ -282,7 +283,8 @@ export class MemberConnections {
     this.#promoteCandidate();
     this.#recordError(link.rejection ?? error);
     if (link.firstResponseAtMs !== undefined) this.cluster.recordContact(nowMs);
-    this.#options.endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error));
+    const wasSlow = isSilent && channel.isReached;
+    this.#options.endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error), wasSlow);
     this.#countFlap(link, nowMs);
     const fields = { event: 'connection.failed', endpoint, error };
     if (this.state.value === 'READY') {
@@ -483,7 +485,7 @@ export class MemberConnections {
     if (this.#options.time.nowMs() < dueMs) return this.#timer.fireBy(dueMs);
     const isQueued = active.channel.isReached && active.firstResponseAtMs === undefined;
     if (reason.kind === 'silent' && !isQueued) this.#failOver(active, reason);
-    else this.#rejectCandidate(connectionLostError(channel.endpoint, DIAL_TIMED_OUT));
+    else this.#rejectCandidate(connectionLostError(channel.endpoint, DIAL_TIMED_OUT), true);
   }
 
   async #checkHealth(active: MemberLink, candidate: MemberLink): Promise<void> {
@@ -509,18 +511,18 @@ export class MemberConnections {
 
   #failOver({ channel }: MemberLink, { kind, text, endpoint }: FailoverReason): void {
     if (kind !== 'rebalance')
-      return this.abandon(channel, connectionLostError(channel.endpoint, text));
+      return this.abandon(channel, connectionLostError(channel.endpoint, text), kind === 'silent');
     this.#promoteCandidate();
     this.#options.log.info({ endpoint }, 'moved to a member with fewer clients');
     this.#release(channel);
   }
 
-  #rejectCandidate(error: RollcallError): void {
+  #rejectCandidate(error: RollcallError, isSilent = false): void {
     const { endpoints, time, random } = this.#options;
     const { endpoint, isReached } = this.#candidate!.channel;
     const nowMs = time.nowMs();
     this.#closeCandidate();
-    endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error));
+    endpoints.recordFailure(endpoint, nowMs, messageWithoutCode(error), isSilent && isReached);
     if (this.state.value !== 'READY') this.#recordError(error);
     if (isReached)
       this.#candidateNotBeforeMs =

@@ -271,6 +271,37 @@ test('a call reports UNAUTHENTICATED even when the members close the connection 
   });
 });
 
+test.each([
+  [[A], 'before'],
+  [[A], 'after'],
+  [[A, B], 'before'],
+  [[A, B], 'after'],
+])('with failFast, calls wait for %j if they pause %s connecting', async (endpoints, when) => {
+  const { cluster, links, time, tree } = setUp({ endpoints, failFast: true });
+  onTestFinished(() => links.close());
+  const members = [...cluster.members.values()];
+  for (const member of members) member.unaryHandlers.set(METHOD.path, () => ({}));
+  if (when === 'after') await tree.set('/x', '');
+  const pause = async (seconds: number, isHung: boolean) => {
+    for (const member of members) member.isHung = isHung;
+    for (let i = 0; i < 10 * seconds; i++) {
+      await time.advance(100);
+      await vi.advanceTimersByTimeAsync(100);
+    }
+  };
+  const deps = { clientState: links, time, random: firstChoice, open: cluster.open };
+  const calls = new UnaryCalls({ ...deps, timeoutMs: 300_000, failFast: true });
+  const results: Promise<unknown>[] = [];
+  for (let i = 0; i < 10; i++) {
+    await pause(6, true);
+    const read = calls.send({ method: METHOD, request: {}, kind: 'read' });
+    for (const call of [read, tree.set('/x', '', { timeoutMs: 300_000 })])
+      results.push(call.then(() => 'ok', String));
+  }
+  await pause(60, false);
+  expect(new Set(await Promise.all(results))).toEqual(new Set(['ok']));
+});
+
 test('a call that waits a long time for a first member leaks no listeners', async () => {
   const { cluster, links, time } = setUp();
   const onWarning = vi.fn();
