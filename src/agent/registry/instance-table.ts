@@ -203,7 +203,7 @@ export class InstanceTable {
   async recordDelegator(entry: Entry): Promise<void> {
     const revision = entry.registration?.revision;
     if (!revision || !hasClientToken(entry.record) || entry.record.delegator) return;
-    const identities = await entry.session.identify().catch(() => undefined);
+    const identities = await entry.session.identify(entry.record.spec).catch(() => undefined);
     await this.#changeEntry(entry, () => {
       if (identities && !entry.record.delegator)
         void this.set({ ...entry.record, delegator: { identities, revision } });

@@ -5,7 +5,7 @@ import type { InternalClient } from '../../client/api/internal.js';
 import { ObservableValue } from '../../client/core/observable.js';
 import type { DesiredInstance, Registration } from '../../client/index.js';
 import { parseToken } from '../../common/codec/api-token.js';
-import { SERVICES_ROOT } from '../../common/codec/instance.js';
+import { instancePath } from '../../common/codec/instance.js';
 import { type Backoff, equalJitterDelayMs } from '../../common/lib/backoff.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import { findIssuerName } from '../../common/model/access.js';
@@ -34,8 +34,9 @@ export interface SessionFile extends SessionOwner {
 
 const AGENT: SessionOwner = { token: undefined };
 
-function toSessionKey({ token = '', isDelegated }: SessionOwner): string {
-  return isDelegated ? `expired\n${token}` : token;
+/** One JWT may have registered its instances through different groups, which need different labels. */
+function toSessionKey({ token = '', isDelegated, delegator }: SessionOwner): string {
+  return isDelegated ? ['expired', token, ...(delegator?.identities ?? [])].join('\n') : token;
 }
 
 function toClientOptions({ token, isDelegated, delegator }: SessionOwner, host: string) {
@@ -88,13 +89,18 @@ export class IdentitySession {
     return this.owner.token !== undefined && this.#registrations.size === 0 && !this.#needsPruning;
   }
 
-  /** Returns the identities of the session's token. Only the cluster knows those of a JWT. */
-  async identify(): Promise<readonly string[]> {
+  /**
+   * Returns the identities of the session's token, in the order of a `Delegator` of the instance.
+   * Only the cluster knows those of a JWT.
+   */
+  async identify({ service, id }: InstanceRef): Promise<readonly string[]> {
     const name = parseToken(this.owner.token!)?.name;
     if (name !== undefined) return [`token:${name}`];
-    const query = { verb: 'register', path: SERVICES_ROOT } as const;
-    const { identities } = await this.#client.admin.access.explain(query);
-    return identities.filter((identity) => findIssuerName(identity) !== undefined);
+    const query = { verb: 'register', path: instancePath(service, id) } as const;
+    const { identities, grantee } = await this.#client.admin.access.explain(query);
+    const groups = identities.filter((identity) => findIssuerName(identity) !== undefined);
+    const subject = groups.splice(-1);
+    return [...groups.sort((a, b) => Number(a === grantee) - Number(b === grantee)), ...subject];
   }
 
   /**

@@ -23,6 +23,8 @@ export interface AccessDecision {
   readonly mode: AccessMode;
   /** The identities that were checked. */
   readonly identities: readonly string[];
+  /** The identity whose role allows the action, which may be `anonymous`. Empty if it is denied. */
+  readonly grantee: string;
 }
 
 /** A proposed change to one access rule, for a dry run with `AccessAdmin.preview`. */

@@ -162,6 +162,8 @@ export interface ExplainResponse {
   /** The current access mode. Requests are rejected only in enforce mode. */
   readonly mode: string;
   readonly identities: readonly string[];
+  /** The identity whose role allows the action, which may be `anonymous`. Empty if it is denied. */
+  readonly grantee: string;
 }
 
 export type SignInInfoRequest = Readonly<Record<never, never>>;

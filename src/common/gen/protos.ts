@@ -48,7 +48,7 @@ export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> 
     PreviewResponse: '{"fields":{"losses":{"rule":"repeated","type":"ServiceLoss","id":1}}}',
     ServiceLoss: '{"fields":{"service":{"type":"string","id":1},"instances":{"type":"uint32","id":2},"leaving":{"type":"uint32","id":3}}}',
     ExplainRequest: '{"fields":{"identities":{"rule":"repeated","type":"string","id":1},"verb":{"type":"string","id":2},"path":{"type":"string","id":3}}}',
-    ExplainResponse: '{"fields":{"allowed":{"type":"bool","id":1},"reason":{"type":"string","id":2},"mode":{"type":"string","id":3},"identities":{"rule":"repeated","type":"string","id":4}}}',
+    ExplainResponse: '{"fields":{"allowed":{"type":"bool","id":1},"reason":{"type":"string","id":2},"mode":{"type":"string","id":3},"identities":{"rule":"repeated","type":"string","id":4},"grantee":{"type":"string","id":5}}}',
     SignInInfoRequest: '{"fields":{}}',
     SignInInfoResponse: '{"fields":{"providers":{"rule":"repeated","type":"SignInProvider","id":1},"identities":{"rule":"repeated","type":"string","id":2},"hasAccess":{"type":"bool","id":3}}}',
     SignInProvider: '{"fields":{"name":{"type":"string","id":1},"issuer":{"type":"string","id":2},"clientId":{"type":"string","id":3},"scopes":{"type":"string","id":4},"prompt":{"type":"string","id":5}}}',

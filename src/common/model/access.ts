@@ -291,4 +291,6 @@ export interface AuthorizationResult {
   readonly isAllowed: boolean;
   /** Human-readable explanation: the rule that allows the request, or the missing grant. */
   readonly reason: string;
+  /** The identity whose role allows the request. */
+  readonly grantee?: string;
 }

@@ -55,15 +55,15 @@ const AGENT_LABEL = /^agent (\S+)(?: for((?: (?:token|jwt|group):[^ \n]+)+) as o
  * the instances when that token is revoked too.
  */
 export interface Delegator {
-  /** The name of an API token, or the groups of a JWT and then its subject. */
+  /** An API token, or a JWT's other groups, the group that may register, and then its subject. */
   readonly identities: readonly string[];
   /** A revision at which the token was valid. */
   readonly revision: number;
 }
 
 /**
- * Returns the label of the sessions of a host's agent. It omits the groups that do not fit, which
- * can only make the members remove an instance.
+ * Returns the label of the sessions of a host's agent. It omits the first groups if they do not fit,
+ * which can only make the members remove an instance.
  */
 export function formatAgentLabel(host: string, delegator?: Delegator): string {
   if (delegator === undefined) return `agent ${host}`;

@@ -72,8 +72,8 @@ export const ACCESS_OPERATIONS: OperationsOf<wire.Services['Access'], 'SignInInf
         ? { type: 'explain', identities, verb, path }
         : invalidArgument(validationError);
     },
-    ({ verdict, mode, identities }) => {
-      return { allowed: verdict.isAllowed, reason: verdict.reason, mode, identities };
+    ({ verdict: { isAllowed, reason, grantee = '' }, mode, identities }) => {
+      return { allowed: isAllowed, reason, mode, identities, grantee };
     },
   ),
 };

@@ -31,7 +31,10 @@ async function createJwt(access: Access): Promise<string> {
   const rule = { issuer: issuer.url, audience: AUDIENCE, groupsClaim: 'groups', keys };
   await access.setIssuer('corp', rule);
   await access.setRoles(GROUP, JOB.roles);
-  const groups = ['web team 100%', ...Array.from({ length: 30 }, (_, i) => `other-${i}`)];
+  await access.setRole('api', ['register api']);
+  await access.setRoles('group:corp:api team', ['api']);
+  const others = Array.from({ length: 60 }, (_, i) => `other-${i}`);
+  const groups = others.toSpliced(20, 0, 'api team').toSpliced(40, 0, 'web team 100%');
   const exp = Math.floor((Date.now() + 20_000 - JWT_LEEWAY_MS) / 1000);
   return issuer.sign({ groups, exp });
 }
@@ -62,13 +65,13 @@ async function setUp({ agentRole = 'service', createToken = createApiToken, tuni
     (await admin.admin.departures('web')).filter(({ reason }) => reason !== 'replaced');
   const expire = () => harness.time.advance(25_000);
   /** Resolves once another session than the token's owns the instance. */
-  const expireAndMove = async () => {
+  const expireAndMove = async (count = 1) => {
     const [{ incarnation }] = await read();
     await expire();
     await poll(async () => (await read())[0]?.incarnation).toBeGreaterThan(incarnation);
-    await poll(() => agent.countSynced()).toBe(1);
+    await poll(() => agent.countSynced()).toBe(count);
   };
-  return { listRemovals, access, agent, token, register, read, expire, expireAndMove };
+  return { listRemovals, admin, access, agent, token, register, read, expire, expireAndMove };
 }
 
 type Context = Awaited<ReturnType<typeof setUp>>;
@@ -102,6 +105,16 @@ test.each(TOKEN_KINDS)(
     await poll(read).toMatchObject([{ state: 'UP' }]);
   },
 );
+
+test('the instances of one JWT stay if it has registered them through different groups', async () => {
+  const { admin, agent, token, expireAndMove } = await setUp({ createToken: createJwt });
+  await agent.instances.register(apiService('api', [CHECK]), agent.caller(token));
+  const readApi = async () => (await admin.instances('api')).instances;
+  const [{ incarnation }] = await readApi();
+  await expireAndMove(2);
+  await poll(async () => (await readApi())[0]?.incarnation).toBeGreaterThan(incarnation);
+  expect(await agent.list()).toHaveLength(2);
+});
 
 test('the agent keeps running the checks, and the expired token can change nothing', async () => {
   const { agent, token, register, read, expireAndMove } = await setUp();

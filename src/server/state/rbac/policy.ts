@@ -283,6 +283,7 @@ export class RbacPolicy {
     return {
       isAllowed: true,
       reason: `${grant.subject} has role ${grant.role}, which grants "${grant.text}"`,
+      grantee: grant.subject,
     };
   }
 

@@ -365,6 +365,7 @@ it('access rules are restored unchanged from a checkpoint', () => {
   expect(rbac.authorize(['cert:ann'], 'read', '/services/web-1')).toEqual({
     isAllowed: true,
     reason: 'cert:ann has role dev, which grants "read web-*"',
+    grantee: 'cert:ann',
   });
 });
 
