@@ -1,8 +1,9 @@
 /**
  * Bounds the memory of the data that waits for slow readers, by closing the connections that move
  * the least data for the size of their backlog. Backpressure alone does not bound it: each such
- * connection fills the buffers of two sockets, which grow to megabytes and count against a
- * container's limit. Node.js cannot set their size, so they are measured.
+ * connection fills the kernel's receive buffer of its source, which grows to megabytes while the
+ * reader is fast and counts against a container's limit. A fixed size would limit the throughput
+ * from distant instances, so it is measured.
  *
  * A backlog may always use what the connections have left of the proxy's budget. Beyond that, it may
  * use memory that is idle, so that no connection is closed while the agent has room.

@@ -17,6 +17,7 @@ import { getSystemContext } from '../../common/security/tls/client-trust.js';
 import { TCP_KEEP_ALIVE_MS } from './limits.js';
 import { ProxyError } from './proxy-error.js';
 import type { Endpoint } from './request-target.js';
+import { limitUnsentBytes } from './unsent-limit.js';
 
 export type ConnectCallback = (result: Socket | ProxyError) => void;
 
@@ -67,6 +68,7 @@ export class Dialer {
         settle(new ProxyError('timeout', `cannot connect to ${address} within ${limitMs} ms`)),
       );
       socket.once(endpoint.isSecure ? 'secureConnect' : 'connect', () => {
+        limitUnsentBytes(socket!);
         settle(socket!.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS));
       });
     } catch (error) {

@@ -6,6 +6,8 @@ export const CONNECTIONS_MAX = 2_048;
 export const CONNECTION_BYTES = 48 * 1024;
 /** Measured memory that a connection holds in addition while its reader is behind, besides the kernel's. */
 export const BLOCKED_CONNECTION_BYTES = 192 * 1024;
+/** The kernel takes no more data for a socket while this much is unsent. */
+export const UNSENT_BYTES_MAX = 64 * 1024;
 /** The most that the kernel receives for a socket that is not read: Linux's default `tcp_rmem`. */
 export const UNREAD_BYTES_MAX = 32 * 1024 * 1024;
 /** The share of the agent's memory that may be in use before slow readers are held to the budget. */

@@ -20,6 +20,7 @@ import { parseServiceHost } from './request-target.js';
 import { resetConnection } from './reset.js';
 import type { ProxyRuntime } from './runtime.js';
 import { Tunnel } from './tunnel.js';
+import { limitUnsentBytes } from './unsent-limit.js';
 
 /** What a listener does with its connections. Without a route, it is the HTTP proxy. */
 export type ListenerMode =
@@ -153,6 +154,7 @@ export class ProxyListener implements Listener {
       return this.#reject(socket, new ProxyError('overloaded', message));
     }
     this.#queue.onAccepted();
+    limitUnsentBytes(socket);
     const connection = this.#track(socket);
     if (mode.protocol === 'http') return this.#serveHttp(socket);
     socket.allowHalfOpen = true;

@@ -12,7 +12,7 @@ import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const CHUNK = Buffer.alloc(64 * 1024);
 /** With Linux's default buffers, they hold several times the budget of the agent below. */
-const STALLED_CLIENTS = 80;
+const STALLED_CLIENTS = 400;
 
 function* repeatChunk(): Generator<Buffer> {
   while (true) yield CHUNK;

@@ -9,6 +9,7 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as limits from '../../../src/agent/proxy/limits.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
 import { getRuntime } from '../../../src/agent/proxy/runtime.js';
+import { readSocketQueues } from '../../../src/agent/proxy/socket-queues.js';
 import { isAssignedToNewVersion } from '../../../src/common/catalog/traffic-split.js';
 import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../../src/common/lib/time/connect-timer.js';
 import {
@@ -24,6 +25,7 @@ import {
 import { writeRelease } from '../../support/builders/release.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { freePorts } from '../../support/network/ports.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { createAuthority } from '../../support/security/certificates.js';
 
 let fixture: ProxyFixture;
@@ -648,6 +650,28 @@ describe('bad input', () => {
     expect((await fixture.send()).status).toBe(508);
     expect(await fixture.readMetric('attempts_total')).toBe(limits.HOPS_MAX);
   });
+
+  test.for(['download', 'upload'])(
+    'the kernel queues little data for the reader of a stalled %s',
+    async (direction, context) => {
+      skipIfMissing(context, process.platform === 'linux' ? undefined : 'needs Linux');
+      const nextRequest = await addManualInstance();
+      const client = connectRaw(fixture.port).socket.pause();
+      client.write(GET.replace('\r\n', `\r\nContent-Length: ${2 ** 30}\r\n`));
+      client.write('x');
+      const [request, response] = await nextRequest();
+      const [writer, reader] =
+        direction === 'upload' ? [client, request.socket] : [response, client];
+      writer.write(Buffer.alloc(64 * 2 ** 20));
+      const proxySide = { localPort: reader.remotePort, remotePort: reader.localPort };
+      const samples: number[] = [];
+      await until(async () => {
+        samples.push((await readSocketQueues()).getBytes(proxySide));
+        return samples.at(-1) > 0 && samples.at(-1) === samples.at(-10);
+      }, 'a full socket');
+      expect(Math.max(...samples)).toBeLessThan(512 * 1024);
+    },
+  );
 
   test('a client that never reads blocks only its own response, and is disconnected', async () => {
     const nextRequest = await addManualInstance();
