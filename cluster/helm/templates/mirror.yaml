@@ -18,6 +18,7 @@ kind: {{ $role }}
 metadata: {{ toJson $roleMetadata }}
 rules:
   - { apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [get, list, watch] }
+  - { apiGroups: [""], resources: [services], verbs: [list] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $role }}Binding

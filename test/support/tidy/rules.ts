@@ -73,7 +73,7 @@ const MAY_COMPARE_UP = [
   'client/registration/registration-manager.ts',
   'common/health/local/check-monitor.ts',
   'client/registration/periodic-checks.ts',
-  'cli/commands/mirror/kubernetes-source.ts',
+  'cli/commands/mirror/kubernetes-slices.ts',
   'cli/instance-event-format.ts',
   'protocols/eureka/status.ts',
 ];

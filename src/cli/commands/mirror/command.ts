@@ -28,7 +28,7 @@ to connect regions, see \`rollcall regions\`.
 
 Kubernetes: copies the pods behind all Services as NAME.NAMESPACE or, if the URL ends in /NAMESPACE, those of one
 namespace as NAME. In a pod it authenticates as the pod's service account, which needs the get, list and watch verbs
-on endpointslices. Outside a pod, run kubectl proxy on the same machine and use its address.
+on endpointslices, and list on services. Outside a pod, run kubectl proxy on the same machine and use its address.
 
 Copies have the tag mirrored-from=TAG and IDs that begin with TAG. A server that registers itself with the same address
 and port replaces its copy. Copies are never mirrored again, so two clusters can mirror each other.

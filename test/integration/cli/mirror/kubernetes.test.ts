@@ -7,8 +7,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import {
   type EndpointSlice,
   EndpointSliceCache,
-  KubernetesSource,
-} from '../../../../src/cli/commands/mirror/kubernetes-source.js';
+} from '../../../../src/cli/commands/mirror/kubernetes-slices.js';
+import { KubernetesSource } from '../../../../src/cli/commands/mirror/kubernetes-source.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { startHttpServer } from '../../../support/cli/check/servers.js';
 
@@ -189,6 +189,7 @@ test.each<[string, PodPorts[][], string[]]>([
   const cache = new EndpointSliceCache(false);
   const ports = steps.map((pods) => {
     cache.replace(toSlices(pods));
+    cache.setServices([]);
     return cache
       .list()
       .instances.map(({ port }) => port)
@@ -357,6 +358,38 @@ test('the Kubernetes source relists page by page when its watch fails with 410 G
     if (sizes.push(read().instances.length) === 3) break;
   expect(sizes).toEqual([2, 3, 2]);
   expect(requests).toEqual(['page ', 'page a/b', '7', 'page ', 'page a/b']);
+});
+
+test.each<[string, number, string[], number[]]>([
+  ['skips them if the Service has an application port', 200, ['metrics', 'http'], []],
+  ['copies them if the Service has no other port', 200, ['metrics'], [91]],
+  ['copies them if it may not list Services', 403, [], [91]],
+])('for pods with only a metrics port, the source %s', async (_, status, names, expected) => {
+  const [object] = toSlices([WORKER]);
+  const spec = { ports: names.map((name) => ({ name, port: 1 })) };
+  const toList = (...items: object[]) =>
+    JSON.stringify({ metadata: { resourceVersion: '7' }, items });
+  let items: object[] = [];
+  const port = await startHttpServer(({ url = '' }, response) => {
+    if (url.startsWith('/api/v1/namespaces/shop/services?'))
+      return response
+        .writeHead(status)
+        .end(toList({ metadata: { name: 'web', namespace: 'shop' }, spec }));
+    if (!url.includes('watch=1')) return response.end(toList(...items));
+    items = [object];
+    return response.end(`${JSON.stringify({ type: 'ADDED', object })}\n`);
+  });
+  const source = new KubernetesSource(`127.0.0.1:${port}`, 'shop', undefined);
+  const lists: number[][] = [];
+  for await (const read of source.watch(AbortSignal.timeout(10_000)))
+    if (lists.push(read().instances.map((it) => it.port)) === 3) break;
+  expect(lists).toEqual([[], expected, expected]);
+});
+
+test('pods with only a metrics port are not copied before their Service has been read', () => {
+  const cache = new EndpointSliceCache(false);
+  cache.replace(toSlices([WORKER]));
+  expect(cache.list()).toEqual({ instances: [], unusable: [] });
 });
 
 /**
