@@ -106,7 +106,7 @@ export function planGet(
  * A cheap request used as a liveness probe. It lists services after the highest possible name, so
  * any member returns an empty result immediately, regardless of the client's permissions.
  */
-export const PROBE_REQUEST = {
+const PROBE_REQUEST = {
   services: { consistency: Consistency.SESSION, minRevision: 0, limit: 1, after: '\u{10ffff}' },
 };
 

@@ -34,7 +34,7 @@ export interface SessionTiming {
  * period is long enough. Other sessions than those of registrations always need them, because they
  * must be SUSPENDED before their locks can be released.
  */
-export function reliesOnTcpKeepalive({
+function reliesOnTcpKeepalive({
   isForRegistrations,
   graceMs,
 }: Pick<SessionTiming, 'isForRegistrations' | 'graceMs'>): boolean {

@@ -12,7 +12,7 @@ import { realTimers, TIMER_MS_MAX } from '../../common/lib/time/system-clock.js'
  * A timer that fires this much too late indicates that the process was paused or its event loop was
  * blocked.
  */
-export const LATE_MS = 20;
+const LATE_MS = 20;
 
 /**
  * A timer that fires at the earliest time requested since it last fired. The callback receives

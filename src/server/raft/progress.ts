@@ -57,10 +57,6 @@ export class Progress {
     return this.#ackedRound;
   }
 
-  get inflightCount(): number {
-    return this.#inflights.count;
-  }
-
   get canSend(): boolean {
     if (this.#mode === 'probe') return !this.#isProbeInFlight;
     return this.#mode === 'replicate' && !this.#inflights.isFull;

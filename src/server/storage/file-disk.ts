@@ -39,7 +39,7 @@ export function createFileDisk(directory: string): Disk {
   };
 }
 
-export async function pathExists(path: string): Promise<boolean> {
+async function pathExists(path: string): Promise<boolean> {
   return (await ignoreNotFound(stat(path))) !== undefined;
 }
 
