@@ -1,5 +1,5 @@
 # Build from the repository root:
-#   npm pack && docker build -t rollcall:0.1.0 -f cluster/docker/Dockerfile .
+#   npm pack && docker build -t rollcall:0.2.0 -f cluster/docker/Dockerfile .
 FROM node:26-bookworm-slim AS package
 COPY rollcall-*.tgz /tmp/
 # Keeps only the native binaries for Linux.

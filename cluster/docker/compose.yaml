@@ -4,7 +4,7 @@
 name: rollcall
 
 x-member: &member
-  image: rollcall:0.1.0
+  image: rollcall:0.2.0
   build: { context: ../.., dockerfile: cluster/docker/Dockerfile }
   restart: unless-stopped
   # One DNS name that resolves to all members, for Prometheus.

@@ -17,7 +17,7 @@ spec:
   containers:
     - name: rollcall
       # Use the same image as the members.
-      image: rollcall:0.1.0
+      image: rollcall:0.2.0
       args: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false
