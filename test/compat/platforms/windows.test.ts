@@ -38,7 +38,7 @@ beforeAll(async () => {
     if (existsSync(join(root, file))) cpSync(join(root, file), join(checkout, file));
   await Promise.all([
     wine.install(),
-    run('npm', ['ci', '--os=win32', '--cpu=x64'], { cwd: checkout }),
+    run('npm', ['ci', '--ignore-scripts', '--os=win32', '--cpu=x64'], { cwd: checkout }),
   ]);
 });
 
