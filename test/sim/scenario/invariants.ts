@@ -408,7 +408,10 @@ function findWithheldRole(call: Call): string | undefined {
  */
 const OUTAGE_EXCEPTIONS: Readonly<Record<string, (call: Call, server: Server) => boolean>> = {
   drain: ({ truth }, server) => truth.drains.getServerState(server) !== 'undrained',
-  splitOrApprovedVersion: mayBeIdle,
+  // A split omits a small canary only until the failure of the old version can have been noticed.
+  splitOrApprovedVersion: (call, server) =>
+    mayBeIdle(call, server) ||
+    (mayBeSmallCanary(call, server) && call.targets.some((it) => mayLookHealthy(call.truth, it))),
   record: ({ truth, service, caller }) =>
     caller.role === 'primary' && truth.getPrimary(service).record !== 'absent',
   // Without a record, a claimant that has gained the tag keeps the role while it is DOWN.
