@@ -39,6 +39,7 @@ export class Wine {
     await run('wine', ['winecfg', '-v', 'win10'], this.#options);
     writeFileSync(join(this.#dir, 'empty'), '');
     await this.#addProcessPrng();
+    this.#hideVirtualAlloc2();
   }
 
   /** Starts Node.js. Its standard streams are files, because Wine 8 cannot use Unix pipes. */
@@ -71,6 +72,17 @@ export class Wine {
     // It fails if the server has already exited.
     await run('wineserver', ['-k'], this.#options).catch(() => {});
     await run('wineserver', ['-w'], this.#options);
+  }
+
+  /**
+   * V8 reserves memory with placeholders if it finds `VirtualAlloc2`, but Wine 8 has the function
+   * without them. So this copy of Node.js looks for another name, and V8 does without.
+   */
+  #hideVirtualAlloc2(): void {
+    const path = join(this.#dir, 'package/bin/node.exe');
+    const program = readFileSync(path);
+    program.write('VirtualAlloc_', program.indexOf('VirtualAlloc2\0'));
+    writeFileSync(path, program);
   }
 
   /**
