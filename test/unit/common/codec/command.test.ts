@@ -67,7 +67,8 @@ describe('command encoding', () => {
     await fc.assert(
       fc.property(anyCommand, ([envelope, body]) => {
         const bytes = encodeToBytes(envelope, body);
-        const withTrailingByte = new Uint8Array([...bytes, 0]);
+        // An unfinished number, because a whole one could be an optional field.
+        const withTrailingByte = new Uint8Array([...bytes, 0xff]);
         expect(peekEnvelope(withTrailingByte)).toEqual(envelope);
         expect(decodeCommand(withTrailingByte)).toBeUndefined();
       }),
