@@ -22,8 +22,6 @@ const ENDPOINTS = MEMBER_PORTS.map((port) => `127.0.0.1:${port}`).join();
 const CLI = join(root, 'dist', 'command', 'main.js');
 const NPM = process.env.npm_execpath;
 const WAIT_MS_MAX = 90_000;
-/** The exit code of shells for a missing command, and that of Wine's cmd.exe. */
-const NOT_FOUND_CODES = [127, 9009];
 const SERVER = `const server = require('node:http').createServer((_, response) => response.end('hi'));
   server.listen(process.env.PORT ?? 0, '127.0.0.1', () => console.log('port ' + server.address().port));`;
 
@@ -180,8 +178,8 @@ test('register -- COMMAND serves calls, and COMMAND does not outlive it', async 
 test('register -- COMMAND passes on the exit code, and names a command that cannot run', async () => {
   await start('register', 'job', '--', 'node', '-e', 'process.exit(7)').waitForExit([7]);
   assert.match(
-    await start('register', 'job', '--', 'absent').waitForExit(NOT_FOUND_CODES),
-    /absent: .*not found|'absent'/,
+    await start('register', 'job', '--', 'absent').waitForExit([127]),
+    /cannot run absent/,
   );
 });
 
