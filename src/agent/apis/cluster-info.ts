@@ -19,7 +19,7 @@ const POOL = v.array(
 
 export type ClusterInfo = ReturnType<typeof createClusterInfo>;
 
-type Catalog = Pick<AgentCatalog, 'getStaleAgeMs' | 'regions'>;
+type Catalog = Pick<AgentCatalog, 'availability' | 'regions'>;
 
 const infoByCatalog = new WeakMap<Catalog, ClusterInfo>();
 
@@ -31,13 +31,12 @@ export function getClusterInfo(context: AgentContext, catalog: Catalog): Cluster
 
 /** Each function resolves to undefined if the cluster has never responded, and never rejects. */
 function createClusterInfo(context: AgentContext, catalog: Catalog) {
-  const isOutage = () => catalog.getStaleAgeMs() !== undefined;
   const { client } = context;
   const cache = <Value>(
     name: string,
     schema: v.GenericSchema<Value>,
     fetch: () => Promise<Value>,
-  ) => createCachedReader(context, isOutage, { name, schema, fetch }).read;
+  ) => createCachedReader(context, () => catalog.availability, { name, schema, fetch }).read;
   return {
     regions: catalog.regions,
     getServers: cache('members', POOL, async () =>

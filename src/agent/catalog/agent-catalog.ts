@@ -34,6 +34,7 @@ import type { AgentContext } from '../context.js';
 import type { LocalIdentities } from '../local-instances.js';
 import { getViewBudget, toViewKey } from '../shared-discovery.js';
 import { AgentRegions } from './agent-regions.js';
+import type { ClusterAvailability } from './cached-reader.js';
 import { CatalogSubscription } from './catalog-subscription.js';
 import { type Lease, Pool } from './pool.js';
 import { ServiceSubscription } from './service-subscription.js';
@@ -89,7 +90,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
     this.#context = context;
     this.#identities = identities;
     this.#lagMeter = new LagMeter(time);
-    this.regions = new AgentRegions(context, () => this.#isOutage());
+    this.regions = new AgentRegions(context, () => this.availability);
     const budget = getViewBudget(context.client);
     this.#services = new Pool({ time, budget, sizeMax: SUBSCRIPTIONS_MAX, name: 'subscriptions' });
     this.#catalog = new Pool({
@@ -221,7 +222,7 @@ export class AgentCatalog implements CatalogReader<Principal> {
 
   /** Returns the age of the newest data while the cluster is unreachable or has no leader. */
   getStaleAgeMs(): number | undefined {
-    if (!this.#isOutage()) return undefined;
+    if (this.availability !== 'outage') return undefined;
     return Math.min(...[...this.#getViews()].map(({ staleMs }) => staleMs ?? 0));
   }
 
@@ -243,9 +244,10 @@ export class AgentCatalog implements CatalogReader<Principal> {
 
   async #fetchNames(): Promise<ServiceNames> {
     const { client } = this.#context;
-    const services = this.#isOutage()
-      ? undefined
-      : await client.services({ timeoutMs: NAMES_TTL_MS }).catch(() => undefined);
+    const services =
+      this.availability === 'outage'
+        ? undefined
+        : await client.services({ timeoutMs: NAMES_TTL_MS }).catch(() => undefined);
     const names = new Set(services?.map(({ service }) => service) ?? this.#names);
     if (services === undefined) {
       this.#cachedNames ??= client.cachedServices();
@@ -262,14 +264,14 @@ export class AgentCatalog implements CatalogReader<Principal> {
     yield* this.#catalog;
   }
 
-  #isOutage(): boolean {
+  get availability(): ClusterAvailability {
     let isOutage = false;
     for (const view of this.#getViews()) {
-      if (view.isCurrent) return false;
+      if (view.isCurrent) return 'available';
       // A view of copies is also not current after its import has expired.
       isOutage ||= view.isDisconnected && !view.region;
     }
-    return isOutage;
+    return isOutage ? 'outage' : 'unknown';
   }
 
   /** Rejects before a view is opened for a region that cannot be read. */

@@ -14,7 +14,12 @@ import {
   LOCAL_REGION,
 } from '../../common/model/regions.js';
 import type { AgentContext } from '../context.js';
-import { CALL_OPTIONS, type CachedReader, createCachedReader } from './cached-reader.js';
+import {
+  CALL_OPTIONS,
+  type CachedReader,
+  type ClusterAvailability,
+  createCachedReader,
+} from './cached-reader.js';
 
 const IMPORT = v.object({
   service: v.string(),
@@ -38,14 +43,18 @@ export class AgentRegions {
   #clockOffsetMs = 0;
   #cancelRefresh: Cancel | undefined;
 
-  constructor(context: AgentContext, isOutage: () => boolean) {
+  constructor(context: AgentContext, getAvailability: () => ClusterAvailability) {
     this.#time = context.time;
     const fetch = async () => {
       const regions = await context.client.admin.regions(CALL_OPTIONS);
       this.#clockOffsetMs = regions.time - this.#time.wallMs();
       return v.parse(REGIONS, regions);
     };
-    this.cache = createCachedReader(context, isOutage, { name: 'regions', schema: REGIONS, fetch });
+    this.cache = createCachedReader(context, getAvailability, {
+      name: 'regions',
+      schema: REGIONS,
+      fetch,
+    });
   }
 
   /**

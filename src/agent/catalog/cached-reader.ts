@@ -13,6 +13,9 @@ import type { AgentContext } from '../context.js';
 export const CACHE_TTL_MS = 1_000;
 export const CALL_OPTIONS = { timeoutMs: 2_000 };
 
+/** What the agent's subscriptions show about the cluster. Without any, that is `unknown`. */
+export type ClusterAvailability = 'available' | 'outage' | 'unknown';
+
 interface Source<Value> {
   readonly name: string;
   readonly schema: v.GenericSchema<Value>;
@@ -30,7 +33,7 @@ export interface CachedReader<Value> {
 
 export function createCachedReader<Value>(
   context: AgentContext,
-  isOutage: () => boolean,
+  getAvailability: () => ClusterAvailability,
   { name, schema, fetch }: Source<Value>,
 ): CachedReader<Value> {
   const { client, time, settings, network, logger } = context;
@@ -72,7 +75,9 @@ export function createCachedReader<Value>(
   const read = async (maxAgeMs = CACHE_TTL_MS) => {
     if (time.nowMs() >= fetchedAtMs + maxAgeMs) request ??= refresh();
     // Heartbeats and local queries must not wait for a cluster that is known to be down.
-    if (!hasFailed && !isOutage() && client.state !== 'DEGRADED') await request;
+    const availability = getAvailability();
+    const isDown = availability === 'unknown' ? hasFailed : availability === 'outage';
+    if (!isDown && client.state !== 'DEGRADED') await request;
     return load();
   };
   return { read, load, peek: () => value };

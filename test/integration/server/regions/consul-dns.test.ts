@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
+import { CACHE_TTL_MS, CALL_OPTIONS } from '../../../../src/agent/catalog/cached-reader.js';
 import { IMPORT_DELAY_MS } from '../../../../src/common/catalog/drain-wait.js';
 import { DRAIN_WAIT_MS_MIN } from '../../../../src/common/model/limits.js';
 import { REGION_EXPIRY_MS, REGION_STALE_MS } from '../../../../src/common/model/regions.js';
@@ -194,6 +195,27 @@ describe.each(SERVERS)('DNS on %s', (server) => {
     for (const label of ['primary', 'first'])
       await poll(() => dns(`${label}.web.service.consul`)).toBe('NXDOMAIN');
   });
+});
+
+test("an agent's first lookup after an outage does not return the regions from before it", async () => {
+  const { east } = await startTwins();
+  const listeners = { grpc: (await east.startRelay()).address };
+  const { consul } = await openLookups({ directory: east.directory, listeners }, 'an agent');
+  const hasLeader = async () =>
+    (await consul('health/service/web')).headers['x-consul-knownleader'];
+  expect(await hasLeader()).toBe('true');
+  await east.stop();
+  await poll(hasLeader).toBe('false');
+  await sleep(CACHE_TTL_MS);
+  expect((await consul('catalog/datacenters')).body).toEqual(['east', 'west']);
+  // The next of the agent's own refreshes then comes after this test.
+  await sleep(3 * CALL_OPTIONS.timeoutMs);
+  await east.boot();
+  await poll(hasLeader).toBe('true');
+  await east.run('services set web --regions east');
+  expect(await east.run('regions remove west')).toContain('removed');
+  await sleep(CACHE_TTL_MS);
+  expect((await consul('catalog/datacenters')).body).toEqual(['east']);
 });
 
 test.each(SERVERS)(

@@ -66,8 +66,8 @@ export class SimAgent {
         this.#context,
         registry.instances,
         getClusterInfo(this.#context, {
-          getStaleAgeMs: () => undefined,
-          regions: new AgentRegions(this.#context, () => false),
+          availability: 'unknown',
+          regions: new AgentRegions(this.#context, () => 'unknown'),
         }),
       ),
       deps: undefined,
