@@ -58,7 +58,7 @@ test('npm start builds the project, becomes ready, and leaves no process', async
 
 test('the platform smoke test passes, and leaves no process', async () => {
   const variables = { ROLLCALL_TEST_BASE_PORT: `${await freeBasePort()}` };
-  expect(await runNpm(['run', 'test:platform'], variables)).toMatch(/^ok \d+ - on Windows/m);
+  expect(await runNpm(['run', 'test:platform'], variables)).toMatch(/^✔ on Windows/m);
 });
 
 test('Ctrl-C lets a wrapped command finish its cleanup, and stops dev', async () => {
