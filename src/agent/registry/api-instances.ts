@@ -230,6 +230,7 @@ export class ApiInstances implements LocalInstances {
     throw new RollcallError('DENIED', text);
   }
 
+  /** Once an instance's token has expired, a token that could replace the instance may change it. */
   async #change(
     target: InstanceRef,
     caller: RequestContext,
@@ -238,11 +239,15 @@ export class ApiInstances implements LocalInstances {
     options?: typeof DEREGISTRATION,
   ): Promise<void> {
     const token = this.#authenticate(caller);
+    const record = this.#table.get(toKey(target))?.record;
+    const hasExpiredOwner = record?.isDelegated && record.token !== token;
+    const predecessor = hasExpiredOwner ? await this.#findPredecessor(record, token) : undefined;
     await this.#table.change(() => {
       const entry = this.#table.get(toKey(target));
       if (entry === undefined)
         throw new RollcallError('NO_NODE', `this agent has no instance ${toKey(target)}`);
-      authorize(entry.record, token);
+      if (predecessor === undefined || entry.record.token !== predecessor)
+        authorize(entry.record, token);
       return run(entry);
     }, options);
   }

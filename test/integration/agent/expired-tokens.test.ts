@@ -139,6 +139,19 @@ test('an expired token cannot register an instance', async () => {
   expect(await read()).toMatchObject([{ id: 'a' }]);
 });
 
+test('a token that may register the service can maintain and deregister the instance', async () => {
+  const { access, agent, read, expireAndMove } = await setUp();
+  const next = agent.caller(await access.createToken('next', JOB));
+  const reader = agent.caller(await access.createToken('reader', { roles: ['caller'] }));
+  await expect(agent.instances.deregister(TARGET, next)).rejects.toEqual(errorWith('DENIED'));
+  await expireAndMove();
+  await expect(agent.instances.deregister(TARGET, reader)).rejects.toEqual(errorWith('DENIED'));
+  await agent.instances.setMaintenance(TARGET, 'new disk', next);
+  await poll(read).toMatchObject([{ state: 'DOWN' }]);
+  await agent.instances.deregister(TARGET, next);
+  await poll(read).toEqual([]);
+});
+
 test('another token replaces the instance, which then no longer depends on the first', async () => {
   const { listRemovals, access, register, read, expireAndMove } = await setUp();
   await expireAndMove();
