@@ -12,7 +12,7 @@ import type { Socket } from 'node:net';
 import type { ClientMemory } from '../../common/admission/client-memory.js';
 import type { Time } from '../../common/lib/environment.js';
 import * as limits from './limits.js';
-import { readSocketQueues, type SocketQueues } from './socket-queues.js';
+import { readBufferedBytes } from './socket-buffers.js';
 
 export interface ProxiedConnection {
   /** Returns the client's socket, and the instance's if there is one. */
@@ -42,8 +42,6 @@ const TRAFFIC_DECAY = 0.9;
 export class BacklogLimiter {
   readonly #deps: BacklogLimiterDeps;
   readonly #connections = new Map<ProxiedConnection, Progress>();
-  /** The last measurement, plus all traffic since. It avoids most reads of the socket tables. */
-  #backlogBytesMax = 0;
   #isScheduled = false;
 
   constructor(deps: BacklogLimiterDeps) {
@@ -62,10 +60,8 @@ export class BacklogLimiter {
   #schedule(delayMs = limits.BACKLOG_CHECK_MS): void {
     if (this.#isScheduled || this.#connections.size === 0) return;
     this.#isScheduled = true;
-    this.#deps.time.after(delayMs, async () => {
-      const bytesMax = this.#recordProgress();
-      const hasEvicted =
-        this.#computeExcess(bytesMax, bytesMax) > 0 && this.#evictExcess(await readSocketQueues());
+    this.#deps.time.after(delayMs, () => {
+      const hasEvicted = this.#evictExcess();
       this.#isScheduled = false;
       this.#schedule(hasEvicted ? limits.BACKLOG_RECHECK_MS : limits.BACKLOG_CHECK_MS);
     });
@@ -80,33 +76,19 @@ export class BacklogLimiter {
     return Math.min(overBudget, processBytes - processBytesMax * limits.BACKLOG_PROCESS_SHARE);
   }
 
-  /** Records each connection's progress, and returns an upper bound of the backlog. */
-  #recordProgress(): number {
-    let blockedCount = 0;
-    for (const [connection, progress] of this.#connections) {
-      const sockets = connection.getSockets();
-      if (sockets.some(isBlocked)) blockedCount++;
-      const bytes = countTraffic(sockets);
-      this.#backlogBytesMax += bytes - progress.bytes;
-      progress.recentBytes = progress.recentBytes * TRAFFIC_DECAY + bytes - progress.bytes;
-      progress.bytes = bytes;
-    }
-    return this.#backlogBytesMax + blockedCount * limits.UNREAD_BYTES_MAX;
-  }
-
   /** Returns whether there was an excess. */
-  #evictExcess(queues: SocketQueues): boolean {
+  #evictExcess(): boolean {
     const backlogs = [...this.#connections].map(([connection, progress]) => {
       const sockets = connection.getSockets();
-      const inKernel = sum(sockets.map((it) => queues.getBytes(it)));
+      const traffic = countTraffic(sockets);
+      progress.recentBytes = progress.recentBytes * TRAFFIC_DECAY + traffic - progress.bytes;
+      progress.bytes = traffic;
+      const inKernel = sum(sockets.map(readBufferedBytes));
       const bytes = inKernel + (sockets.some(isBlocked) ? limits.BLOCKED_CONNECTION_BYTES : 0);
-      // The measurement includes what was sent after the progress was recorded.
-      const recentBytes = progress.recentBytes + countTraffic(sockets) - progress.bytes;
-      return { connection, inKernel, bytes, turnover: recentBytes / bytes };
+      return { connection, inKernel, bytes, turnover: progress.recentBytes / bytes };
     });
-    this.#backlogBytesMax = sum(backlogs.map(({ bytes }) => bytes));
     const kernelBytes = sum(backlogs.map(({ inKernel }) => inKernel));
-    let excessBytes = this.#computeExcess(this.#backlogBytesMax, kernelBytes);
+    let excessBytes = this.#computeExcess(sum(backlogs.map(({ bytes }) => bytes)), kernelBytes);
     if (excessBytes <= 0) return false;
     const candidates = backlogs.filter(({ bytes }) => bytes >= limits.CONNECTION_BYTES);
     for (const { connection, bytes } of candidates.sort((a, b) => a.turnover - b.turnover)) {

@@ -17,7 +17,7 @@ import { getSystemContext } from '../../common/security/tls/client-trust.js';
 import { TCP_KEEP_ALIVE_MS } from './limits.js';
 import { ProxyError } from './proxy-error.js';
 import type { Endpoint } from './request-target.js';
-import { limitUnsentBytes } from './unsent-limit.js';
+import { limitUnsentBytes } from './socket-buffers.js';
 
 export type ConnectCallback = (result: Socket | ProxyError) => void;
 

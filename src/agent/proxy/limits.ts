@@ -8,11 +8,12 @@ export const CONNECTION_BYTES = 48 * 1024;
 export const BLOCKED_CONNECTION_BYTES = 192 * 1024;
 /** The kernel takes no more data for a socket while this much is unsent. */
 export const UNSENT_BYTES_MAX = 64 * 1024;
-/** The most that the kernel receives for a socket that is not read: Linux's default `tcp_rmem`. */
-export const UNREAD_BYTES_MAX = 32 * 1024 * 1024;
-/** The share of the agent's memory that may be in use before slow readers are held to the budget. */
-export const BACKLOG_PROCESS_SHARE = 0.7;
-/** Interval at which the backlog is checked. The rest of the memory is for what arrives meanwhile. */
+/**
+ * The share of the agent's memory that may be in use before slow readers are held to the budget. The
+ * process does not shrink when they are closed, so the rest must hold the budget and garbage.
+ */
+export const BACKLOG_PROCESS_SHARE = 0.6;
+/** Interval at which the backlog is checked. */
 export const BACKLOG_CHECK_MS = 200;
 /** The same interval after an excess, because buffers can fill at a gigabyte per second. */
 export const BACKLOG_RECHECK_MS = 20;

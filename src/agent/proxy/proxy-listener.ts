@@ -19,8 +19,8 @@ import { ProxyError } from './proxy-error.js';
 import { parseServiceHost } from './request-target.js';
 import { resetConnection } from './reset.js';
 import type { ProxyRuntime } from './runtime.js';
+import { limitUnsentBytes } from './socket-buffers.js';
 import { Tunnel } from './tunnel.js';
-import { limitUnsentBytes } from './unsent-limit.js';
 
 /** What a listener does with its connections. Without a route, it is the HTTP proxy. */
 export type ListenerMode =

@@ -1,6 +1,7 @@
 /** Tests how the agent's HTTP proxy forwards, balances and retries requests. */
 
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import net from 'node:net';
@@ -9,7 +10,6 @@ import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import * as limits from '../../../src/agent/proxy/limits.js';
 import { startProxy } from '../../../src/agent/proxy/proxy.js';
 import { getRuntime } from '../../../src/agent/proxy/runtime.js';
-import { readSocketQueues } from '../../../src/agent/proxy/socket-queues.js';
 import { isAssignedToNewVersion } from '../../../src/common/catalog/traffic-split.js';
 import { TLS_HANDSHAKE_TIMEOUT_MS } from '../../../src/common/lib/time/connect-timer.js';
 import {
@@ -53,6 +53,13 @@ async function addInstancesThatFailOnce(count: number) {
       else request.resume().on('end', () => request.socket.destroy());
     });
   return seen;
+}
+
+/** Returns the length of a socket's send queue, from Linux's socket table. */
+function readUnsentBytes(localPort: number, remotePort: number): number {
+  const [local, remote] = [localPort, remotePort].map((it) => it.toString(16).padStart(4, '0'));
+  const row = new RegExp(`:${local} \\w+:${remote} \\w+ (\\w+):`, 'i');
+  return Number.parseInt(row.exec(readFileSync('/proc/self/net/tcp', 'latin1'))?.[1] ?? '0', 16);
 }
 
 const RESPONSE_TIMEOUT_MS = 60_000;
@@ -663,10 +670,9 @@ describe('bad input', () => {
       const [writer, reader] =
         direction === 'upload' ? [client, request.socket] : [response, client];
       writer.write(Buffer.alloc(64 * 2 ** 20));
-      const proxySide = { localPort: reader.remotePort, remotePort: reader.localPort };
       const samples: number[] = [];
-      await until(async () => {
-        samples.push((await readSocketQueues()).getBytes(proxySide));
+      await until(() => {
+        samples.push(readUnsentBytes(reader.remotePort, reader.localPort));
         return samples.at(-1) > 0 && samples.at(-1) === samples.at(-10);
       }, 'a full socket');
       expect(Math.max(...samples)).toBeLessThan(512 * 1024);
