@@ -64,6 +64,8 @@ async function bundleScript() {
   const bundle = await rolldown({
     input: { page: join(UI_SOURCE_DIR, 'main.tsx') },
     platform: 'browser',
+    // On a busy machine, the bundler would print a warning about slow plugins.
+    checks: { bundlerTimings: false },
     plugins: [importCss, createDocumentsPlugin()],
     // Lets chunks import shared code from the entry script, so that the first view needs no other.
     preserveEntrySignatures: false,
