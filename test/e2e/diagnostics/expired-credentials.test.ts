@@ -44,6 +44,9 @@ beforeAll(async () => {
   const onEnd = (close: () => Promise<void>) => (closeCluster = close);
   cluster = await ProcessCluster.start({ members: 1, flags, onEnd });
   processes.endpoints = cluster.endpoints;
+  // A service's only instance would stay listed as a suspect.
+  const other = 'register web --id other --static --address 10.0.0.1 --port 80';
+  await processes.run(...caFlags, ...other.split(' '));
 }, TIMEOUT_MS);
 
 afterAll(async () => {

@@ -18,6 +18,8 @@ export interface ClusterTruth {
   readonly isLeaderStarved?: boolean;
   /** The members whose process is running, whether or not the others can reach it. */
   readonly running: readonly string[];
+  /** Whether the output says that it is a member's last state. */
+  readonly isMarkedStale?: boolean;
 }
 
 type TruthCondition = (truth: ClusterTruth, ...groups: string[]) => boolean;
@@ -31,6 +33,7 @@ const always = () => true;
 const isMissing: TruthCondition = ({ reachableMembers }, member) =>
   !reachableMembers.includes(member!);
 const isOperational: TruthCondition = (truth) => truth.hasQuorum && hasMajority(truth);
+const isOperationalOrStale: TruthCondition = (truth) => truth.isMarkedStale || isOperational(truth);
 const splitNames = (text: string) => text.split(', ');
 
 /**
@@ -101,15 +104,19 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
   ],
   [/^(\d) (?:of 3 )?members diagnosed(?:, without ([r\d, ]+))?: \d+ findings?$/, always],
   // Output of `rollcall why`.
-  [/^web\/here receives traffic\.$/, isOperational],
-  [/^It is registered: UP at 10\.0\.0\.7:80, last written .*; no session\.$/, isOperational],
-  [/^Nothing checks it: without a session or a check, an instance stays UP even/, isOperational],
-  [/^web\/gone receives no traffic, because it is not registered\.$/, isOperational],
-  [/^It left .*: .*(?:operator|hand|deregister|removed)/, isOperational],
+  [/^web\/here receives traffic\.$/, isOperationalOrStale],
+  [/^It is registered: UP at 10\.0\.0\.7:80, last written .*; no session\.$/, isOperationalOrStale],
+  [
+    /^Nothing checks it: without a session or a check, an instance stays UP even/,
+    isOperationalOrStale,
+  ],
+  [/^web\/gone receives no traffic, because it is not registered\.$/, isOperationalOrStale],
+  [/^It left .*: .*(?:operator|hand|deregister|removed)/, isOperationalOrStale],
   [
     /^(?:It was at 10\.0\.0\.8:80|For other events at that time|Hint: |The cluster records the last \d+ departures of web)/,
-    isOperational,
+    isOperationalOrStale,
   ],
+  [/^STALE: this is the last state of r1, confirmed \S+ ago$/, isCutOff],
   // Output of `rollcall sessions`.
   [/^0x\S+ +attached +r\d .*rollcall lock pid \d+ on /, isOperational],
   // Output of `rollcall lock`.
@@ -128,7 +135,8 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
 const DESTRUCTIVE_ADVICE = /restart it|empty directory|lost, start/;
 
 /** Returns the output lines that are false, harmful, or not covered by any known pattern. */
-export function findFalseSentences(text: string, truth: ClusterTruth): string[] {
+export function findFalseSentences(text: string, cluster: ClusterTruth): string[] {
+  const truth = { ...cluster, isMarkedStale: /^STALE: /m.test(text) };
   const lines = text.split('\n').filter((line) => line.trim() !== '');
   return lines.flatMap((line) => {
     const harmfulAdvice = findHarmfulAdvice(line, text, truth);

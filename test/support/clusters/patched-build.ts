@@ -87,6 +87,12 @@ function newerPeerProtocolPatches(): SourcePatch[] {
         console.error(name);
       };
       return { write: (writer) => field.write(writer, 300), read };
+    }
+    function extend(base, field) {
+      return {
+        write: (writer, message) => void [base.write(writer, message), field.write(writer)],
+        read: (reader) => [base.read(reader), field.read(reader)][0],
+      };
     }`;
   const codec = (line: RegExp, replacement: string) => {
     return { file: 'common/codec/peer-messages.js', line, replacement };
@@ -94,7 +100,7 @@ function newerPeerProtocolPatches(): SourcePatch[] {
   return [
     codec(/const PEER_PROTOCOL_VERSION = \d+/, '$& + 1'),
     codec(/^ +status: \{$[\s\S]*?(?=^ {4}\},$)/m, `$& added: ${status},`),
-    codec(/^ +heartbeat: \{$[\s\S]*?(?=^ {4}\},$)/m, `$& added: ${heartbeat},`),
+    codec(/heartbeat: HEARTBEAT,/, `heartbeat: extend(HEARTBEAT, ${heartbeat}),`),
     codec(/^const PEER_MESSAGE = [\s\S]*?(?=^\}\);$)/m, `$& added: { added: ${message} },`),
     codec(/$/, definitions),
     {
