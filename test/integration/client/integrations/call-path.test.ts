@@ -101,22 +101,25 @@ test.each(['createFetch', 'fetch with a dispatcher', 'agent'])(
     };
     const actual = {};
     for (const name of Object.keys(expected)) {
+      const isSlow = name.startsWith('slowly');
       const controller = new AbortController();
       const sent = callers[kind](`/${name}`, controller.signal);
       const read = async () => {
-        let bytes = 0;
+        let [bytes, sleeps] = [0, 0];
         for await (const chunk of (await sent).read()) {
           bytes += chunk.length;
-          if (name.startsWith('slowly')) await sleep(50);
-          else if (name === 'hangingBody' || bytes === 2e7) onRead();
+          if (isSlow) await sleep(50);
+          // A slow reader goes on until it has used most of the time, also on a busy machine.
+          const hasSleptMost = ++sleeps >= 3 && 50 * sleeps > 0.6 * (performance.now() - startMs);
+          if (isSlow ? hasSleptMost : name === 'hangingBody' || bytes === 2e7) onRead();
         }
       };
       let onRead = () => {};
       const startMs = performance.now();
       if (!name.startsWith('unread')) read().catch(() => {});
-      if (name.startsWith('hanging')) await new Promise((resolve) => (onRead = resolve));
+      if (isSlow || name.startsWith('hanging')) await new Promise((resolve) => (onRead = resolve));
       else if (name !== 'noHeaders') await sent;
-      await sleep(100 + performance.now() - startMs);
+      if (!isSlow) await sleep(100 + performance.now() - startMs);
       controller.abort(new DOMException('timed out', 'TimeoutError'));
       actual[name] = await nextResult();
     }
