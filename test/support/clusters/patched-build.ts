@@ -105,8 +105,8 @@ function newerPeerProtocolPatches(): SourcePatch[] {
     codec(/$/, definitions),
     {
       file: 'server/transport/transport.js',
-      line: /encodePeerMessage\(message, writer\);/,
-      replacement: `$& if (message.type === 'status') encodePeerMessage({ type: 'added' }, writer);`,
+      line: /function encodePayloads\(messages\) \{/,
+      replacement: `$& messages = messages.flatMap((it) => it.type === 'status' ? [it, { type: 'added' }] : it);`,
     },
     {
       file: 'server/member/member-core.js',
