@@ -245,7 +245,7 @@ describe("commands and programs run in the demo's directory", () => {
 
 test('the README install command names the tarball that npm pack creates', async () => {
   const { filename } = await pack(dir);
-  expect(README).toContain(`install the file \`${filename}\``);
+  expect(README).toContain(`npm install /PATH/${filename}`);
 });
 
 test('a member accepts the multi-machine serve command from the clustering guide', async () => {
