@@ -77,7 +77,6 @@ export const PEER_ADDITIONS = ['added status field', 'added heartbeat field', 'a
 function newerPeerProtocolPatches(): SourcePatch[] {
   const [status, heartbeat, message] = PEER_ADDITIONS.map((name) => `added('${name}')`);
   const definitions = `
-    import { trailing } from './struct-codec.js';
     function added(name) {
       let isReported = false;
       const field = trailing(COUNT);
