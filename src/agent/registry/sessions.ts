@@ -90,7 +90,7 @@ export class IdentitySession {
   }
 
   /**
-   * Returns the identities of the session's token, in the order of a `Delegator` of the instance.
+   * Returns the identities of the session's token, ordered as in `Delegator.identities`.
    * Only the cluster knows those of a JWT.
    */
   async identify({ service, id }: InstanceRef): Promise<readonly string[]> {

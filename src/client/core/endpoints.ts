@@ -40,7 +40,7 @@ interface EndpointRecord {
   /** End of the backoff period. The endpoint is not retried before this time. */
   backoffUntilMs: number;
   failedAtMs: number;
-  /** True if it accepted the connection that failed last, and then did not respond in time. */
+  /** True if its last failure was a timeout after it had accepted the connection. */
   wasSlow: boolean;
   /** Message of the last failure. Cleared when a connection succeeds. */
   lastError: string | undefined;

@@ -55,7 +55,10 @@ const AGENT_LABEL = /^agent (\S+)(?: for((?: (?:token|jwt|group):[^ \n]+)+) as o
  * the instances when that token is revoked too.
  */
 export interface Delegator {
-  /** An API token, or a JWT's other groups, the group that may register, and then its subject. */
+  /**
+   * The name of an API token, or the groups of a JWT and then its subject. The group that grants the
+   * registration is the last group, so that a shortened label keeps it.
+   */
   readonly identities: readonly string[];
   /** A revision at which the token was valid. */
   readonly revision: number;

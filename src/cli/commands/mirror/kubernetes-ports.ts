@@ -29,7 +29,7 @@ const PREFERRED_PROTOCOLS = ['http', 'https', 'grpc', 'grpcs'];
 const OPERATIONS_PORT =
   /\b(?:metrics?|prom|prometheus|exporter|monitoring|healthz?|admin|management|debug|pprof)\b/;
 
-/** The application ports with which one Service has been copied. */
+/** The application ports that the copies of one Service have had, so that callers keep theirs. */
 export class PortHistory {
   /** Port numbers by name, oldest first, so that a port which returns takes precedence again. */
   readonly #numbers = new Map<string, number>();

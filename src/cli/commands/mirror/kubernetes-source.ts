@@ -112,7 +112,7 @@ export class KubernetesSource implements MirrorSource {
     return asString(claims?.sub) ?? `token ${toDigest(bearer)}`;
   }
 
-  /** Without the permission, every Service counts as one that has only the ports of its pods. */
+  /** If listing Services is forbidden, the ports of the EndpointSlices alone decide. */
   async #readServices(signal: AbortSignal): Promise<void> {
     try {
       this.#slices.setServices((await this.#list<KubernetesService>('services', signal)).items);
