@@ -3,14 +3,14 @@
  * nothing unintended is stored, the member keeps serving, and its memory does not grow. Test codes
  * such as F1 refer to rows of the fault table.
  */
-import { randomBytes } from 'node:crypto';
 import { connect as connectHttp2 } from 'node:http2';
 import { gzipSync } from 'node:zlib';
 import { status } from '@grpc/grpc-js';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, inject, it } from 'vitest';
 import { REQUEST_BYTES_MAX } from '../../../../src/common/model/limits.js';
 import type { Method } from '../../../../src/common/rpc/message-types.js';
 import { internalServices, services } from '../../../../src/common/rpc/service-definitions.js';
+import { createSeededRandom } from '../../../support/fault-injection/tcp-proxy.js';
 import {
   expectErrorCodes,
   sendCompressed,
@@ -25,6 +25,9 @@ const { Tree, Catalog } = services;
 const thrower = useInvalidRequestSender();
 const sendMessage = thrower.sendMessage.bind(thrower);
 const sendRaw = thrower.sendRaw.bind(thrower);
+const random = createSeededRandom(inject('seed'));
+const randomBytes = (length: number): Buffer =>
+  Buffer.from(Array.from({ length }, () => random() * 256));
 const utf8 = (text: string): Buffer => Buffer.from(text, 'utf8');
 
 /** Returns all methods that take a single request rather than a request stream. */
@@ -72,7 +75,9 @@ describe('malformed gRPC requests', () => {
   });
 
   it('F1: random bytes cause only client errors, never an internal error, in every method', async () => {
-    const allowed = new Set(['PROTOCOL', 'INVALID_ARGUMENT', 'OK', 'NO_NODE', 'SESSION_EXPIRED']);
+    // A few bytes can be a valid request, such as for a page at a revision of another cluster.
+    const validRequestCodes = ['OK', 'NO_NODE', 'SESSION_EXPIRED', 'WRONG_CLUSTER'];
+    const allowed = new Set(['PROTOCOL', 'INVALID_ARGUMENT', ...validRequestCodes]);
     for (const method of listSingleRequestMethods()) {
       const attempts = Array.from({ length: 12 }, (_, i) =>
         thrower.send(method, randomBytes(3 + i * 9)),
