@@ -2,6 +2,8 @@
  * The demo's display. On a terminal it redraws a table in place; otherwise it prints one plain line
  * per event. It only formats state and knows nothing about clusters or servers.
  */
+
+import { stripVTControlCharacters } from 'node:util';
 import type { InstanceState } from '../../common/model/instance.js';
 import { type Column, paint, paintRole, paintState, renderTable } from '../output.js';
 
@@ -62,15 +64,15 @@ const KEYS_HELP = 'Keys: k kill the leader   s stop a server   q quit';
 export const SUGGESTED_COMMANDS: readonly string[] = [
   'npx --no rollcall status',
   'npx --no rollcall watch hello',
-  'npx --no rollcall register hello --port 8000 -- python3 -m http.server 8000',
+  'npx --no rollcall register hello --port 8000 -- python3 -m http.server 8000 --bind 127.0.0.1',
 ];
 const HINTS = [
   'Try in another terminal, in the same directory:',
   ...SUGGESTED_COMMANDS.map((line) => `  ${line}`),
 ];
 const EVENTS_MAX = 8;
-/** Number of screen lines that are neither table rows nor events. */
-const FRAME_LINES = 12;
+/** Number of screen lines that are not table rows, events or hints. */
+const FRAME_LINES = 8;
 
 export function renderStateTable(state: ScreenState, width?: number): string[] {
   const rows = Math.max(state.members.length, state.servers.length);
@@ -130,9 +132,10 @@ class LiveScreen implements Screen {
   draw(state: ScreenState): void {
     this.#state = state;
     const [header, ...rows] = renderStateTable(state, this.#out.columns);
-    const freeLines = this.#out.rows - FRAME_LINES - rows.length;
-    const events = freeLines > 0 ? this.#events.slice(-freeLines) : [];
     const keys = paint('bold', KEYS_HELP, this.#out);
+    const frameLines = FRAME_LINES + this.#countLines(HINTS);
+    const freeLines = this.#out.rows - frameLines - rows.length;
+    const events = freeLines > 0 ? this.#events.slice(-freeLines) : [];
     const lines = [
       '',
       paint('dim', header!, this.#out),
@@ -145,7 +148,15 @@ class LiveScreen implements Screen {
     ];
     this.#clear();
     this.#out.write(lines.map((line) => `${line}\n`).join(''));
-    this.#drawnLines = lines.length;
+    this.#drawnLines = this.#countLines(lines);
+  }
+
+  /** Returns how many lines of the terminal these take, because long ones wrap. */
+  #countLines(lines: readonly string[]): number {
+    const width = this.#out.columns || Number.POSITIVE_INFINITY;
+    const count = (line: string): number =>
+      Math.ceil(stripVTControlCharacters(line).length / width);
+    return lines.reduce((sum, line) => sum + Math.max(1, count(line)), 0);
   }
 
   /** Leaves the last frame on the screen and shows the cursor again. */

@@ -286,7 +286,7 @@ function GettingStarted({ view }: { readonly view: OverviewView }) {
     <section class="start">
       <h1>{describeNoServices(view.frame)}</h1>
       <p>To register one, run this in a terminal on this machine:</p>
-      <Command text={`npx --no ${register} -- python3 -m http.server 8000`} />
+      <Command text={`npx --no ${register} -- python3 -m http.server 8000 --bind 127.0.0.1`} />
       <p>It will appear on this page within a second.</p>
       <p class="faint">
         From code, in Node.js: <code>await connect().register('hello', server)</code>. In any other

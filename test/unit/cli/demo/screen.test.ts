@@ -3,6 +3,7 @@ import {
   createScreen,
   renderStateTable,
   type ScreenState,
+  SUGGESTED_COMMANDS,
 } from '../../../../src/cli/demo/screen.js';
 
 const DEMO_STATUS: ScreenState = {
@@ -21,11 +22,11 @@ const DEMO_STATUS: ScreenState = {
  * Creates a screen on a fake terminal of the given height (or on a non-TTY) and records what is
  * written to it.
  */
-function createRecordingScreen(terminal: { rows: number } | undefined) {
+function createRecordingScreen(terminal: { rows: number; columns?: number } | undefined) {
   const written: string[] = [];
   const out = {
     isTTY: terminal !== undefined,
-    columns: 100,
+    columns: terminal?.columns ?? 100,
     rows: terminal?.rows,
     write: (text: string) => written.push(text),
   };
@@ -57,6 +58,18 @@ test('a redraw of the demo screen erases only the previous frame, not the output
   const lines = written.at(-1)!.split('\n').length - 1;
   screen.draw(DEMO_STATUS);
   expect(written.at(-2)).toBe(`\x1b[${lines}A\r\x1b[J`);
+});
+
+test('a redraw also erases the second half of a line that has wrapped', () => {
+  const { written, screen } = createRecordingScreen({ rows: 50, columns: 92 });
+  screen.draw(DEMO_STATUS);
+  const lines = written.at(-1)!.split('\n').length - 1;
+  screen.draw(DEMO_STATUS);
+  expect(written.at(-2)).toBe(`\x1b[${lines + 1}A\r\x1b[J`);
+});
+
+test('the web server that the demo suggests does not serve the directory to the network', () => {
+  expect(SUGGESTED_COMMANDS.at(-1)).toMatch(/http\.server \d+ --bind 127\.0\.0\.1$/);
 });
 
 test('a short terminal shows fewer events, so that the demo screen never scrolls', () => {
