@@ -257,7 +257,7 @@ export function effectiveInstances<T extends Routable>(
   const split = versions?.split;
   if (endpoints === instances && sides === undefined && instances.every(hasWeight))
     return instances;
-  const idleSide = hasUnweightedClients && sides ? unweightedIdleSide(sides, split!) : undefined;
+  const omitsNew = hasUnweightedClients && sides !== undefined && exceedsShare(sides, split!);
   const getWeight =
     sides === undefined || maxWeight === 'none'
       ? ({ weight }: T) => weight || 1
@@ -267,7 +267,7 @@ export function effectiveInstances<T extends Routable>(
   const isActive = (instance: T) =>
     !isStandby(instance) &&
     !(omitsIdle && isIdle(instance)) &&
-    (idleSide === undefined || getSide(instance, split!) !== idleSide);
+    !(omitsNew && getSide(instance, split!) === 'new');
   const selectedEndpoints = new Set(endpoints.filter(isActive));
   return instances
     .filter((instance) => includeIdle || isActive(instance))
@@ -328,10 +328,11 @@ export function effectiveEndpoints<T extends Routable>(
 
 type Sides<T> = NonNullable<Route<T>['sides']>;
 
-function unweightedIdleSide(sides: Sides<Routable>, { weight }: Split): Side | undefined {
+/** Returns whether a client without weights would give the new version more than its share. */
+export function exceedsShare(sides: Sides<Routable>, { weight }: Split): boolean {
   const fraction =
     countInstances(sides.new) / (countInstances(sides.old) + countInstances(sides.new));
-  return weight / PERCENT >= fraction ? undefined : 'new';
+  return fraction > weight / PERCENT;
 }
 
 /**

@@ -249,3 +249,16 @@ export function mayForgetSize(truth: Truth, versions: Versions): boolean {
   const hasPolicy = versions.progress.split || versions.approved;
   return !hasPolicy || !truth.hasAllMembers;
 }
+
+/**
+ * Exception to H: the new version of a split has no more servers than the caller uses. Clients with
+ * weights give it its share, and it could not make up for a scale-in.
+ */
+export function isMinorCanary(versions: Versions, server: Server, used: number): boolean {
+  const { split } = versions.progress;
+  if (split?.version !== server.version || split.weight === 0) return false;
+  const peers = server.service.servers.filter((it) => it.version === server.version);
+  return (
+    peers.filter((it) => it.weight > 0 && getPeriod(it).condition === 'passing').length <= used
+  );
+}

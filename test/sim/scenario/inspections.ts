@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { systemTime } from '../../../src/common/lib/time/system-clock.js';
 import { METRIC_TABLE } from '../../../src/server/member/metrics/metric-definitions.js';
 import { createSnapshotReader } from '../../../src/server/member/metrics/scrape-snapshot.js';
-import { hasBeenHealthy, hasNamesake, isFaultHidden } from './exceptions.js';
+import { hasBeenHealthy, hasNamesake, isFaultHidden, isMinorCanary } from './exceptions.js';
 import {
   describeCaller,
   isCallerBound,
@@ -283,10 +283,14 @@ function findUnreportedShortage(system: System, reports: Reports): string | unde
   const { truth } = system;
   for (const { caller, endpoints, isComplete } of listCurrentObservations(system)) {
     const service = truth.getService(caller.service);
-    const { peak } = truth.getVersions(service);
+    const versions = truth.getVersions(service);
+    const { peak } = versions;
     if (!isComplete || caller.version || caller.role || 2 * endpoints.length >= peak) continue;
     const idle = service.servers.find(
-      (server) => isServing(truth, server) && !endpoints.includes(getEndpoint(server)),
+      (server) =>
+        isServing(truth, server) &&
+        !endpoints.includes(getEndpoint(server)) &&
+        !(caller.via === 'consul' && isMinorCanary(versions, server, endpoints.length)),
     );
     const silence = idle && findSilence(service, reports);
     if (silence)

@@ -11,7 +11,7 @@ import {
   withHotfixVersions,
 } from '../../../common/catalog/rollout.js';
 import type { VersionCounts } from '../../../common/catalog/rollout-step.js';
-import { isStandby, type Routable, route } from '../../../common/catalog/routing.js';
+import { exceedsShare, isStandby, type Routable, route } from '../../../common/catalog/routing.js';
 import { toRoutable } from '../../../common/catalog/service-counts.js';
 import { DEPARTURE_WINDOW_MS } from '../../../common/catalog/service-health.js';
 import {
@@ -71,6 +71,8 @@ interface Census {
   readonly summary: VersionSummary;
   /** The healthy instances that share the traffic. */
   readonly serving: number;
+  /** True if healthy instances get no traffic, at least from clients without weights. */
+  readonly hasIdle: boolean;
   /** The number of instances that the service evidently runs with. */
   readonly size: number;
   /** The sides of the split that have a registered instance. */
@@ -224,12 +226,11 @@ export class VersionedService {
 
   /** Updates the recent size and the use of a finished split. Called about once per second. */
   sample(nowMs: number): void {
-    const { size, summary, sides } = this.#getCensus();
-    const { idle } = summary;
+    const { size, hasIdle, sides } = this.#getCensus();
     // The size cannot fall while instances are idle, because they may be meant to replace the rest.
-    if (size >= this.#peak.size || (idle === 0 && nowMs > this.#peak.atMs + DEPARTURE_WINDOW_MS))
+    if (size >= this.#peak.size || (!hasIdle && nowMs > this.#peak.atMs + DEPARTURE_WINDOW_MS))
       this.#peak = { size, atMs: nowMs };
-    else if (idle > 0) this.#peak.atMs = nowMs;
+    else if (hasIdle) this.#peak.atMs = nowMs;
     if (this.#finishedSplit === undefined) return;
     for (const side of SIDES)
       if (sides.has(side) || !this.#usedAtMs.has(side)) this.#usedAtMs.set(side, nowMs);
@@ -240,10 +241,11 @@ export class VersionedService {
    * if only unapproved versions serve.
    */
   findShortage(): number | undefined {
-    const { serving, summary } = this.#getCensus();
-    const { idle, unapproved } = summary;
+    const { serving, hasIdle, summary } = this.#getCensus();
     const earlier = Math.max(1, this.#peak.size, this.release.shortage ?? 0);
-    return unapproved.length > 0 || (idle > 0 && 2 * serving < earlier) ? earlier : undefined;
+    return summary.unapproved.length > 0 || (hasIdle && 2 * serving < earlier)
+      ? earlier
+      : undefined;
   }
 
   /**
@@ -312,15 +314,22 @@ function takeCensus(instances: readonly ObservedInstance[], release: Release): C
   const policy = getVersionPolicy(release) ?? {};
   const { split, approved } = policy;
   const getSide = (instance: VersionedInstance) => split && getNamedSide(instance, split);
-  const { isIdle } = route(instances, policy);
+  const { isIdle, sides } = route(instances, policy);
   const healthy = instances.filter(({ condition }) => condition === 'healthy');
   const running = [...healthy, ...instances.filter(awaitsReclaim)];
   // A canary is additional capacity, and the old version at 100 % had all traffic before.
   const regular = running.filter((it) => !isIdle(it) && getPool(it, policy) !== 'canary');
   const replaced = split?.weight === 100 ? running.filter((it) => getSide(it) === 'old') : [];
+  const summary = summarizeVersions(instances, release);
+  const active = healthy.filter((it) => !isIdle(it));
+  const omitted = new Set(sides && exceedsShare(sides, split!) ? sides.new : []);
+  const listed = active.filter((it) => !omitted.has(it));
+  // A canary that is the smaller part replaces nothing, and may run for days beside an autoscaler.
+  const isMostlyOmitted = omitted.size > countServing(listed);
   return {
-    serving: countServing(healthy.filter((it) => !isIdle(it))),
-    summary: summarizeVersions(instances, release),
+    serving: countServing(isMostlyOmitted ? listed : active),
+    hasIdle: summary.idle > 0 || isMostlyOmitted,
+    summary,
     size: Math.max(countServing(regular), countServing(replaced)),
     sides: new Set(instances.map(getSide)),
     isSplitOverruled:

@@ -465,6 +465,32 @@ test('a service that requires rollouts records a shortage when it is deployed wi
   expect(leader.release.shortage).toBeUndefined();
 });
 
+describe('a new version that clients without weights omit', () => {
+  test.each([
+    ['is a shortage once it has replaced most instances', 'abc', 50, 5],
+    ['is no shortage once its share lets those clients list it', 'abc', 60, undefined],
+    ['is no shortage while most instances remain', 'ab', 5, undefined],
+    ['is no shortage beside all old instances', 'uvwxyz', 5, undefined],
+  ])('%s', (_, ids, weight, shortage) => {
+    const leader = new Leader();
+    leader.write({ split: { tag: 'version', value: '8', oldValues: ['7'], weight, seed: '8' } });
+    for (const id of ids) {
+      leader.put(id, '8');
+      leader.advance(2);
+    }
+    expect(leader.release.shortage).toBe(shortage);
+  });
+
+  test('does not make a scale-in a shortage if it is a single canary', () => {
+    const leader = new Leader();
+    leader.write({ split: { tag: 'version', value: '8', oldValues: ['7'], weight: 5, seed: '8' } });
+    leader.put('z', '8');
+    leader.stop('abc');
+    leader.advance(2);
+    expect(leader.release.shortage).toBeUndefined();
+  });
+});
+
 describe('the leader proposes nothing', () => {
   const listProposals = (leader: Leader) =>
     [1, 2, 3, 4].flatMap(() => {
