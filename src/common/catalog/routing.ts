@@ -221,8 +221,8 @@ export function endpointsForKey<T extends Routable>(
 export interface WeightFormat {
   /**
    * The largest weight that a traffic split may produce; default 65,535. Use `'none'` if the
-   * protocol has no weights. Clients then balance evenly, so the new version is omitted while that
-   * would give it more than its configured traffic share.
+   * protocol has no weights. Clients then balance evenly, so the new version may be omitted
+   * (`omitsCanary`).
    */
   readonly maxWeight?: number | 'none';
   /** If true, the new version is omitted as for `'none'`, because some clients ignore the weights. */
@@ -257,7 +257,7 @@ export function effectiveInstances<T extends Routable>(
   const split = versions?.split;
   if (endpoints === instances && sides === undefined && instances.every(hasWeight))
     return instances;
-  const omitsNew = hasUnweightedClients && sides !== undefined && exceedsShare(sides, split!);
+  const omitsNew = hasUnweightedClients && sides !== undefined && omitsCanary(sides, split!);
   const getWeight =
     sides === undefined || maxWeight === 'none'
       ? ({ weight }: T) => weight || 1
@@ -328,11 +328,14 @@ export function effectiveEndpoints<T extends Routable>(
 
 type Sides<T> = NonNullable<Route<T>['sides']>;
 
-/** Returns whether a client without weights would give the new version more than its share. */
-export function exceedsShare(sides: Sides<Routable>, { weight }: Split): boolean {
+/**
+ * Returns whether a list without weights omits the new version, which would exceed its share. The
+ * version with the larger share is never omitted, so the old one gets at most twice its own.
+ */
+export function omitsCanary(sides: Sides<Routable>, { weight }: Split): boolean {
   const fraction =
     countInstances(sides.new) / (countInstances(sides.old) + countInstances(sides.new));
-  return fraction > weight / PERCENT;
+  return fraction > weight / PERCENT && weight <= PERCENT / 2;
 }
 
 /**

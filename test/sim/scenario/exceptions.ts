@@ -256,7 +256,7 @@ export function mayForgetSize(truth: Truth, versions: Versions): boolean {
  */
 export function isMinorCanary(versions: Versions, server: Server, used: number): boolean {
   const { split } = versions.progress;
-  if (split?.version !== server.version || split.weight === 0) return false;
+  if (split?.version !== server.version || split.weight === 0 || split.weight > 50) return false;
   const peers = server.service.servers.filter((it) => it.version === server.version);
   return (
     peers.filter((it) => it.weight > 0 && getPeriod(it).condition === 'passing').length <= used

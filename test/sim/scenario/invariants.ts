@@ -370,11 +370,11 @@ function mayBeIdle({ truth, service, versions, targets }: Call, server: Server):
     .some((version) => versions.idlesOthers(version));
 }
 
-/** Consul's lists omit the new version of a split while it would exceed its share. */
+/** Consul's lists omit the new version of a split while it would exceed a share of up to 50 %. */
 function mayBeSmallCanary(call: Call, { version }: Server): boolean {
   const { caller, service, versions, targets, endpoints } = call;
   const { split } = versions.progress;
-  if (caller.via !== 'consul' || split?.version !== version) return false;
+  if (caller.via !== 'consul' || split?.version !== version || split.weight > 50) return false;
   const hasOldTarget = targets.some((it) => [...it.versions].some((other) => other !== version));
   const count = service.servers.filter((it) => [...it.versions].includes(version)).length;
   return hasOldTarget && 100 * count > split.weight * (count + endpoints.length);

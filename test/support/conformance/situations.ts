@@ -143,6 +143,7 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'split at 0', instances: ABX, split: 0, shares: HALVES },
   { name: 'split at 5', instances: ABX, split: 5, shares: { a: 47.5, b: 47.5, x: 5 }, unweighted: AB },
   { name: 'split at 60', instances: ABX, split: 60, shares: { a: 20, b: 20, x: 60 } },
+  { name: 'split at 60, the new side has replaced most instances', instances: ['a', ...XYZ], split: 60, shares: { a: 40, x: 20, y: 20, z: 20 } },
   { name: 'split at 100', instances: ABX, split: 100, shares: { x: 100 } },
   { name: 'split at 60, one old instance gone', instances: ABX, split: 60, deregistered: ['b'], shares: { a: 40, x: 60 } },
   { name: 'split at 100, new side down', instances: ABX, split: 100, updates: { x: DOWN }, shares: HALVES },

@@ -11,7 +11,7 @@ import {
   withHotfixVersions,
 } from '../../../common/catalog/rollout.js';
 import type { VersionCounts } from '../../../common/catalog/rollout-step.js';
-import { exceedsShare, isStandby, type Routable, route } from '../../../common/catalog/routing.js';
+import { isStandby, omitsCanary, type Routable, route } from '../../../common/catalog/routing.js';
 import { toRoutable } from '../../../common/catalog/service-counts.js';
 import { DEPARTURE_WINDOW_MS } from '../../../common/catalog/service-health.js';
 import {
@@ -322,7 +322,7 @@ function takeCensus(instances: readonly ObservedInstance[], release: Release): C
   const replaced = split?.weight === 100 ? running.filter((it) => getSide(it) === 'old') : [];
   const summary = summarizeVersions(instances, release);
   const active = healthy.filter((it) => !isIdle(it));
-  const omitted = new Set(sides && exceedsShare(sides, split!) ? sides.new : []);
+  const omitted = new Set(sides && omitsCanary(sides, split!) ? sides.new : []);
   const listed = active.filter((it) => !omitted.has(it));
   // A canary that is the smaller part replaces nothing, and may run for days beside an autoscaler.
   const isMostlyOmitted = omitted.size > countServing(listed);

@@ -180,6 +180,18 @@ describe('routing with a traffic split', () => {
     ]);
   });
 
+  test('a protocol without weights keeps a canary within its share, and omits no version that has the larger share', async () => {
+    const count = fc.integer({ min: 1, max: 30 });
+    await fc.assert(
+      fc.property(count, count, fc.integer({ min: 1, max: 99 }), (oldCount, newCount, share) => {
+        const all = [...instancesOfVersion('7', oldCount), ...instancesOfVersion('8', newCount)];
+        const percent = percentNew(effectiveInstances(all, policyAt(share), { maxWeight: 'none' }));
+        expect(percent).toBeLessThanOrEqual((share > 50 ? 2 : 1) * share + 1e-9);
+        if (percentNew(all) > share) expect(100 - percent).toBeLessThanOrEqual(2 * (100 - share));
+      }),
+    );
+  });
+
   test.each(FORMATS)('a split of 0 or 100 percent selects only one version (%o)', (format) => {
     const [oldSide, newSide] = [instancesOfVersion('7', 3), instancesOfVersion('8', 2)];
     expect(effectiveInstances([...oldSide, ...newSide], policyAt(0), format)).toEqual(oldSide);
