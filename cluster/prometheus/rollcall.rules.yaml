@@ -218,7 +218,7 @@ groups:
             instances. Another version is idle, or serves without approval.
           hurts_users: "Yes: each remaining instance has more than twice its earlier load."
           act_now: "Yes: start instances of the active version, or give the idle version traffic."
-          first_step: "Run `rollcall instances {{ $labels.service }}` to see which instances are held back."
+          first_step: "Run `rollcall why {{ $labels.service }}` to see which instances are held back."
           runbook: docs/operations/runbook.md#rollcallserviceversionshortage
 
       - alert: RollcallServiceHighErrorRate

@@ -36,6 +36,7 @@ import {
 import { describeAgentProblems } from '../../common/format/hosts.js';
 import { describeUnchecked, isUnchecked } from '../../common/format/instance-health.js';
 import { toTrafficSentences } from '../../common/format/traffic-reasons.js';
+import { describeOmittedCanary } from '../../common/format/traffic-split.js';
 import {
   count,
   describeAge,
@@ -163,6 +164,7 @@ async function explainService(client: Client, service: string, output: Output): 
   const lines = [
     ...describeServiceTraffic(service, traffic),
     ...explainShare(service, summarizeVersions(instances, settings.release), traffic),
+    ...describeOmittedCanary(instances, getVersionPolicy(settings.release)),
     ...describeDeparted(serviceState, wallMs()),
     ...regionLines,
     ...agentLines,
@@ -279,6 +281,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...(traffic === undefined ? [] : toTrafficSentences(describeInstanceName(details), traffic)),
     describePresence(details, now),
     ...explainShare(details.service, current?.versionSummary, traffic ? [traffic] : []),
+    ...describeOmittedCanary(current?.serviceInstances ?? [], current?.versions, details.id),
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
     ...(current && isUnchecked(current.instance, current.session) ? [describeUnchecked('it')] : []),
     ...(current === undefined ? [] : explainPrimary(current.instance, current.serviceInstances)),

@@ -21,7 +21,7 @@ const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
   most_missing: () => 'fewer than half of the instances are UP',
   crash_loop: () => 'the instances keep failing and restarting',
   version_shortage: () =>
-    'fewer than half of the earlier instances serve while healthy ones are idle, or no approved version is available',
+    'fewer than half of the earlier instances serve while healthy ones are idle or exceed the share of their split, or no approved version is available',
   calls_failing: ({ failedShare }) => `${Math.round(100 * failedShare)} % of the calls fail`,
   primary_conflict: () => 'an instance that is not the primary has the primary tag',
   suspects: () => 'suspects are served',

@@ -2,7 +2,7 @@
 
 import { parseFallbackPolicy, predictInstances } from '../catalog/fallback.js';
 import type { ServiceVersions } from '../catalog/old-version.js';
-import { isCapacity, isRoutable, route } from '../catalog/routing.js';
+import { isCapacity, isRoutable, omitsCanary, route } from '../catalog/routing.js';
 import { formatVersionTag, getSide, type Side } from '../catalog/traffic-split.js';
 import { getVersionPolicy, hasActiveVersion, withSplit } from '../catalog/version-policy.js';
 import { getNewVersionShare } from '../catalog/version-summary.js';
@@ -31,6 +31,25 @@ export function describeSplit({ service, instances, settings }: ServiceInstances
     `${service}: ${deviation ?? describeWeight(split)}`,
     ...(deviation === undefined || pools.length > 1 ? pools : []),
     ...(canEnd ? [`${inlineCommand`rollcall split ${service} --end`} ends the split`] : []),
+  ];
+}
+
+/**
+ * Says that clients without weights omit the new version, and what lists it. With an `id`, only if
+ * they omit that instance.
+ */
+export function describeOmittedCanary(
+  instances: readonly Instance[],
+  policy: VersionPolicy | undefined,
+  id?: string,
+): string[] {
+  const [{ sides }, split] = [route(instances, policy), policy?.split];
+  if (sides === undefined || split === undefined || !omitsCanary(sides, split)) return [];
+  if (id !== undefined && !sides.new.some((it) => it.id === id)) return [];
+  const fraction = (100 * sides.new.length) / (sides.old.length + sides.new.length);
+  const share = fraction > 50 ? 'above 50 %' : `of ${Math.ceil(fraction)} %`;
+  return [
+    `DNS A records and Consul, Eureka and ZooKeeper clients get only the ${count(sides.old.length, 'instance')} without ${formatVersionTag(split)}, which would exceed its ${split.weight} % there. They list it at a share ${share}, or beside more old instances.`,
   ];
 }
 

@@ -157,3 +157,16 @@ test('`status` asks for an old instance if no other version runs, and ignores a 
   expect(await readSplit()).toMatchObject({ weight: 5, share: 0 });
   expect((await readJson('status')).versions).toEqual([]);
 });
+
+test('`why` says that lists without weights omit the new version, and which share lists it', async () => {
+  const omission = 'clients get only the 1 instance without version=8';
+  await rollcall(`${SPLIT} 25`);
+  expect(await rollcall('why web')).toContain('at a share of 50 %');
+  await deploy('c', '8');
+  await rollcall(`${SPLIT} 50`);
+  for (const target of ['web', 'web/b'])
+    expect(await rollcall(`why ${target}`)).toMatch(new RegExp(`${omission}.* above 50 %`));
+  expect(await rollcall('why web/a')).not.toContain(omission);
+  await rollcall(`${SPLIT} 51`);
+  expect(await rollcall('why web')).not.toContain(omission);
+});

@@ -249,7 +249,7 @@ function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
   if (reason === 'no_primary' || reason === 'primary_conflict')
     return `${inlineCommand`rollcall why ${service}`} shows the claims to the primary role; \`rollcall promote\` decides them, unless a check does`;
   if (reason === 'version_shortage')
-    return `${inlineCommand`rollcall instances ${service}`} shows which instances are held back; roll out their version, or start more of the active one`;
+    return `${inlineCommand`rollcall why ${service}`} shows which instances are held back; roll out their version, or start more of the active one`;
   if (reason === 'not_ready' || reason === 'start_stuck' || reason === 'instances_down')
     return `${inlineCommand`rollcall instances ${service}`} shows the instances that are not UP`;
   return suspect === 0
