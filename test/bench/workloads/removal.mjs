@@ -18,6 +18,9 @@ const FAULTS = [
   { label: 'server hung', signal: 'SIGSTOP' },
 ];
 
+/** The only instance of a service stays listed as a suspect once its session has expired. */
+const isHealthy = ({ suspect }) => !suspect;
+
 export const removal = {
   name: 'removal',
   systems: ['rollcall'],
@@ -50,11 +53,11 @@ async function failOnce({ system: { sdk, endpoints }, view, signal, delayMs }) {
   try {
     const oneInstance = { first: 0, end: 1, perClient: 1, services: 1 };
     await server.request({ step: 'open', kind: 'sdk', sdk, endpoints, ...oneInstance });
-    await until(() => view.instances.length === 1, 'the instance is listed');
+    await until(() => view.instances.some(isHealthy), 'the instance is listed');
     await sleep(delayMs);
     const startMs = performance.now();
     process.kill(server.pid, signal);
-    await until(() => view.instances.length === 0, 'the instance is removed');
+    await until(() => !view.instances.some(isHealthy), 'the instance is removed');
     return performance.now() - startMs;
   } finally {
     await server.end();
