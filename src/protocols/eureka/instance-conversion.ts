@@ -8,7 +8,7 @@ import {
   type EurekaPort,
   getEurekaMetadata,
   INT_MAX,
-  OPAQUE_FIELDS,
+  type OPAQUE_FIELDS,
   type Status,
 } from './metadata.js';
 import { toEurekaStatus } from './status.js';
@@ -67,6 +67,7 @@ export function toInstanceInfo(
     durationInSecs = DEFAULT_LEASE_SECONDS,
     renewalIntervalInSecs = DEFAULT_RENEWAL_SECONDS,
   } = stored;
+  // The fields are copied by name, because a spread of this many is several times slower.
   return {
     fields: {
       instanceId: id,
@@ -76,15 +77,20 @@ export function toInstanceInfo(
       ipAddr: [stored.ipAddr ?? '', address].find((host) => parseIp(host) !== undefined),
       status: toEurekaStatus(instance),
       countryId: toInteger(stored.countryId ?? 1, INT_MAX),
-      ...Object.fromEntries(OPAQUE_FIELDS.map((name) => [name, stored[name]])),
-      ...(stored.hostName === undefined && { homePageUrl: `${url}/` }),
+      appGroupName: stored.appGroupName,
+      asgName: stored.asgName,
+      sid: stored.sid,
+      homePageUrl: stored.hostName === undefined ? `${url}/` : stored.homePageUrl,
+      statusPageUrl: stored.statusPageUrl,
+      healthCheckUrl: stored.healthCheckUrl,
+      secureHealthCheckUrl: stored.secureHealthCheckUrl,
       vipAddress: getVipAddress(instance, 'vipAddress'),
       secureVipAddress: getVipAddress(instance, 'secureVipAddress'),
       isCoordinatingDiscoveryServer: 'false',
       actionType,
       lastUpdatedTimestamp: `${registeredAt}`,
       lastDirtyTimestamp: `${toInteger(stored.dirtyAt ?? registeredAt)}`,
-    },
+    } satisfies Record<(typeof OPAQUE_FIELDS)[number], unknown> & EurekaInstanceInfo['fields'],
     overriddenStatus: stored.overriddenStatus ?? 'UNKNOWN',
     ports: toPorts(instance, stored),
     dataCenter: toDataCenter(stored),

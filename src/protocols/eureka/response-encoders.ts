@@ -381,8 +381,7 @@ function serializeApplication(
 function instanceJson(info: EurekaInstanceInfo): string {
   const { fields, overriddenStatus, ports, dataCenter, leaseInfo, metadata } = info;
   const { port, securePort } = ports;
-  return JSON.stringify({
-    ...fields,
+  const rest = JSON.stringify({
     overriddenStatus,
     port: { $: port.number, '@enabled': `${port.isEnabled}` },
     securePort: { $: securePort.number, '@enabled': `${securePort.isEnabled}` },
@@ -394,6 +393,8 @@ function instanceJson(info: EurekaInstanceInfo): string {
     leaseInfo,
     metadata,
   });
+  // Joining the texts is faster than merging the objects.
+  return `${JSON.stringify(fields).slice(0, -1)},${rest.slice(1)}`;
 }
 
 function instanceXml(info: EurekaInstanceInfo): string {

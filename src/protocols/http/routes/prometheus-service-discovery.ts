@@ -145,6 +145,7 @@ function buildLabels(
   instance: Instance,
   effectiveWeight: number,
 ): Readonly<Record<string, string>> {
+  const { basePath, isSecure } = getUrlParts(instance);
   const labels: Record<string, string> = {
     __meta_rollcall_service: instance.service,
     __meta_rollcall_id: instance.id,
@@ -152,7 +153,7 @@ function buildLabels(
     __meta_rollcall_port: String(instance.port),
     __meta_rollcall_url: instance.url,
     __meta_rollcall_protocol: instance.protocol,
-    __meta_rollcall_base_path: getUrlParts(instance).basePath,
+    __meta_rollcall_base_path: basePath,
     __meta_rollcall_zone: instance.zone,
     __meta_rollcall_state: instance.state,
     __meta_rollcall_weight: String(instance.weight),
@@ -160,10 +161,13 @@ function buildLabels(
     __meta_rollcall_suspect: String(instance.suspect === true),
   };
   // The protocol is that of the main port.
-  if (getUrlParts(instance).isSecure && (instance.ports.metrics ?? instance.port) === instance.port)
+  if (isSecure && (instance.ports.metrics ?? instance.port) === instance.port)
     labels.__scheme__ = 'https';
-  for (const [kind, values] of Object.entries({ tag: instance.tags, port: instance.ports }))
-    for (const [name, value] of Object.entries(values))
-      labels[`__meta_rollcall_${kind}_${name.replaceAll(/\W/g, '_')}`] = String(value);
+  const add = (kind: string, values: Readonly<Record<string, string | number>>): void => {
+    for (const name of Object.keys(values))
+      labels[`__meta_rollcall_${kind}_${name.replaceAll(/\W/g, '_')}`] = String(values[name]);
+  };
+  add('tag', instance.tags);
+  add('port', instance.ports);
   return labels;
 }
