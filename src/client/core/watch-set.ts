@@ -37,7 +37,8 @@ const OVERTAKES_MAX = 2;
 
 export class WatchSet implements WatchConnection {
   readonly #options: WatchSetOptions;
-  #epochStartMs: number | undefined;
+  /** The cluster epoch of the last snapshot, and the latest time at which it can have begun. */
+  #epochStart: { readonly epoch: string; readonly atMs: number } | undefined;
   readonly #pending = new Set<TreeWatch>();
   /**
    * Watches that are backing off after a temporary rejection. A call's response must not be
@@ -160,13 +161,16 @@ export class WatchSet implements WatchConnection {
     watch.receive(response);
   }
 
+  /** A restored cluster reports 0 until its first write, and no further snapshot may follow. */
   #recordEpochAge(ageMs: number): void {
-    this.#epochStartMs = ageMs > 0 ? this.#options.time.nowMs() - ageMs : undefined;
+    const atMs = this.#options.time.nowMs() - Math.max(ageMs, this.epochAgeMs);
+    this.#epochStart = { epoch: this.clusterEpoch, atMs };
   }
 
-  /** The time since the cluster's last restore or recovery, or 0 if none is known. */
+  /** How long the current cluster epoch is known to have lasted. */
   get epochAgeMs(): number {
-    return this.#epochStartMs === undefined ? 0 : this.#options.time.nowMs() - this.#epochStartMs;
+    const start = this.#epochStart;
+    return start?.epoch === this.clusterEpoch ? this.#options.time.nowMs() - start.atMs : 0;
   }
 
   /**

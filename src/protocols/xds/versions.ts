@@ -32,7 +32,7 @@ export function isSameOrLater(version: Version, other: Version): boolean {
 export interface Elapsed {
   /** The time since the client's request. */
   readonly waitedMs: number;
-  /** The time since the cluster's last restore or recovery, or 0 if there was none. */
+  /** For how long the cluster is known to have had no restore or recovery. */
   readonly epochAgeMs: number;
 }
 

@@ -16,17 +16,18 @@ import { firstChoice, TestTime } from '../../support/client/test-time.js';
 
 function setUp() {
   const activity = new StreamActivity(0);
+  const [time, seen] = [new TestTime(), { revision: 0, clusterEpoch: '' }];
   const watches = new WatchSet({
-    time: new TestTime(),
+    time,
     random: firstChoice,
     activity,
-    seen: { revision: 0, clusterEpoch: '' },
+    seen,
     onChanged: () => undefined,
   });
   let lastId = 0;
   const takeId = (): number => ++lastId;
   const send = () => watches.takeMessages(takeId).messages;
-  return { watches, send };
+  return { watches, send, time, seen };
 }
 
 function eventsAt(revision: number, type: number = EventType.DELETED): wire.WatchResponse {
@@ -116,3 +117,22 @@ test.each([EventType.UNSPECIFIED, 99])(
     expect(restarts).toMatchObject([{ path: '/resync', snapshot: true }]);
   },
 );
+
+test('the age of a cluster epoch grows from its first snapshot, also if that reports none', async () => {
+  const { watches, time, seen } = setUp();
+  const receive = (epochAgeMs: number) =>
+    watches.receive(1, { snapshot: { revision: 1, epochAgeMs } } as wire.WatchResponse);
+  // A restored cluster reports 0 until its first write, and so does a member whose clock is behind.
+  seen.clusterEpoch = 'c.2.n';
+  receive(0);
+  await time.advance(60_000);
+  expect(watches.epochAgeMs).toBe(60_000);
+  receive(0);
+  expect(watches.epochAgeMs).toBe(60_000);
+  receive(70_000);
+  expect(watches.epochAgeMs).toBe(70_000);
+  seen.clusterEpoch = 'c.3.m';
+  expect(watches.epochAgeMs).toBe(0);
+  receive(5);
+  expect(watches.epochAgeMs).toBe(5);
+});
