@@ -109,7 +109,7 @@ function arbitraryValue(schema: Schema): fc.Arbitrary<unknown> {
 
 /** Valid request bodies, keyed by the last path segment of their operation. */
 const BODIES: Readonly<Record<string, object>> = {
-  '{id}': { address: '10.0.0.1', port: 80, tags: { role: 'primary' } },
+  '{id}': { address: '10.0.0.1', port: 80, tags: { role: 'primary' }, ttlMs: 600_000 },
   '{region}': { endpoints: ['127.0.0.1:1'], services: ['imported'] },
   primary: { id: 'a' },
   split: { version: 'version=8', weight: 0 },
@@ -257,7 +257,7 @@ test('random requests get responses that match the OpenAPI document, and the mem
   };
   // Register a second instance, so that one can still be picked while instance `a` is drained. It
   // also provides a session for the requests to the session routes.
-  await http.put('/services/web/instances/b?ttl=10m', BODIES['{id}']!);
+  await http.put('/services/web/instances/b', BODIES['{id}']!);
   const { session } = (await http.request('/sessions')).body.sessions[0];
   for (const request of buildValidRequests(session)) await check(request);
   expect(succeededOperations).toEqual(

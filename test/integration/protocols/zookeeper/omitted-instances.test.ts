@@ -281,7 +281,8 @@ describe.each(['default', 'staging'])('in the namespace %s', (namespace) => {
     await persistent.do(...addWatch(parent, false));
     await recursive.pipeline([addWatch(parent, true), create('/large', 'x'.repeat(1_000_000))]);
     recursive.pause();
-    recursive.sendRequests(...Array.from({ length: 30 }, () => get('/large')));
+    // Linux may buffer 32 MiB for the receiver and 4 MiB for the sender.
+    recursive.sendRequests(...Array.from({ length: 100 }, () => get('/large')));
     const { sendBufferBudget } = harness.member.service.connections;
     await expect.poll(() => sendBufferBudget.used, { timeout: 10_000 }).toBeGreaterThan(500_000);
     const isConnected = () => harness.member.service.countSubscribers(root, 'switched') === 2;

@@ -29,7 +29,7 @@ test('unread ZooKeeper responses count against the send budget until the client 
     await connection.handshake({});
     await connection.do(...create('/large', 'x'.repeat(MEGABYTE)));
     socket.pause();
-    for (let i = 0; i < 20; i++) connection.sendRequests(get('/large'));
+    for (let i = 0; i < 100; i++) connection.sendRequests(get('/large'));
     await expect
       .poll(() => sendBufferBudget.used, { timeout: 10_000 })
       .toBeGreaterThan(MEGABYTE / 2);
