@@ -18,6 +18,8 @@ import { root } from '../../scripts/staleness.mjs';
 
 const BASE_PORT = Number(process.env.ROLLCALL_TEST_BASE_PORT ?? 18_655);
 const MEMBER_PORTS = [0, 10, 20].map((offset) => BASE_PORT + offset);
+/** A member closes its client port first, and may hold its other ports a little longer. */
+const ALL_PORTS = MEMBER_PORTS.flatMap((port) => [port, port + 1, port + 2]);
 const ENDPOINTS = MEMBER_PORTS.map((port) => `127.0.0.1:${port}`).join();
 const CLI = join(root, 'dist', 'command', 'main.js');
 const NPM = process.env.npm_execpath;
@@ -107,7 +109,7 @@ async function startDev() {
 
 after(async () => {
   for (const program of programs) await program.kill();
-  await waitUntilClosed(MEMBER_PORTS);
+  await waitUntilClosed(ALL_PORTS);
   await fs.promises.rm(dir, { recursive: true, maxRetries: 20 });
 });
 
@@ -125,14 +127,14 @@ test('npm start runs the demo, in which a stopped server and a killed leader fai
     demo.stdin.end('q');
   }
   assert.match(await demo.waitForExit(), /[1-9]\d* requests succeeded, 0 failed/);
-  await waitUntilClosed(MEMBER_PORTS);
+  await waitUntilClosed(ALL_PORTS);
 });
 
 test('dev restarts on its data after it was killed, also if one member lost its own', async () => {
   const dev = await startDev();
   await run('tree', 'create', '/kept', 'before the restart');
   await dev.kill();
-  await waitUntilClosed(MEMBER_PORTS);
+  await waitUntilClosed(ALL_PORTS);
   await fs.promises.rm(join(dir, 'data', 'r3'), { recursive: true, maxRetries: 20 });
   await startDev();
   for (const endpoint of ENDPOINTS.split(','))
@@ -231,7 +233,7 @@ test('backups and exports are written and read again', async () => {
 
 test('three members form a cluster over TLS', async () => {
   for (const program of programs) await program.kill();
-  await waitUntilClosed(MEMBER_PORTS.flatMap((port) => [port, port + 1, port + 2]));
+  await waitUntilClosed(ALL_PORTS);
   await run('cert', 'init');
   for (const port of MEMBER_PORTS) await run('cert', 'member', `m${port}`, '--host', '127.0.0.1');
   const peers = MEMBER_PORTS.map((port) => `m${port}=127.0.0.1:${port + 1}`).join();
