@@ -67,7 +67,7 @@ export function toInstanceInfo(
     durationInSecs = DEFAULT_LEASE_SECONDS,
     renewalIntervalInSecs = DEFAULT_RENEWAL_SECONDS,
   } = stored;
-  // The fields are copied by name, because a spread of this many is several times slower.
+  // The fields are copied by name, because spreading them is slow, and a list has thousands.
   return {
     fields: {
       instanceId: id,
