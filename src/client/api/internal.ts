@@ -69,7 +69,7 @@ export interface InternalClient extends Client {
   announceHost(options: AnnounceHostOptions): Promise<void>;
   /** Returns how long the watches have been without a confirmation from a leader. */
   getUnconfirmedMs(): number;
-  /** Returns for how long the watches know that there has been no restore or recovery. */
+  /** Returns a lower bound on the age of the cluster epoch. A restore or recovery starts a new epoch. */
   getEpochAgeMs(): number;
   /** Why no member serves the client. It changes only while the client is in use. */
   readonly connectionFault: 'unreachable' | 'unauthenticated' | undefined;

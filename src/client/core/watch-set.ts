@@ -37,7 +37,7 @@ const OVERTAKES_MAX = 2;
 
 export class WatchSet implements WatchConnection {
   readonly #options: WatchSetOptions;
-  /** The cluster epoch of the last snapshot, and the latest time at which it can have begun. */
+  /** The cluster epoch of the last snapshot, and an upper bound on its start time. */
   #epochStart: { readonly epoch: string; readonly atMs: number } | undefined;
   readonly #pending = new Set<TreeWatch>();
   /**
@@ -161,13 +161,16 @@ export class WatchSet implements WatchConnection {
     watch.receive(response);
   }
 
-  /** A restored cluster reports 0 until its first write, and no further snapshot may follow. */
+  /**
+   * Updates the epoch's start time from the age in a snapshot. An age of 0 counts too, because a
+   * restored cluster reports it until its first write, and this snapshot may be the last.
+   */
   #recordEpochAge(ageMs: number): void {
     const atMs = this.#options.time.nowMs() - Math.max(ageMs, this.epochAgeMs);
     this.#epochStart = { epoch: this.clusterEpoch, atMs };
   }
 
-  /** How long the current cluster epoch is known to have lasted. */
+  /** A lower bound on the age of the current cluster epoch. It is 0 until its first snapshot. */
   get epochAgeMs(): number {
     const start = this.#epochStart;
     return start?.epoch === this.clusterEpoch ? this.#options.time.nowMs() - start.atMs : 0;

@@ -67,7 +67,7 @@ export function toInstanceInfo(
     durationInSecs = DEFAULT_LEASE_SECONDS,
     renewalIntervalInSecs = DEFAULT_RENEWAL_SECONDS,
   } = stored;
-  // The fields are copied by name, because spreading them is slow, and a list has thousands.
+  // The fields are copied by name, because object spread is slow and this runs for every instance.
   return {
     fields: {
       instanceId: id,

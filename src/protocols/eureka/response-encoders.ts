@@ -393,7 +393,7 @@ function instanceJson(info: EurekaInstanceInfo): string {
     leaseInfo,
     metadata,
   });
-  // Joining the texts is faster than merging the objects.
+  // Concatenating the two JSON objects as strings is faster than spreading them into one.
   return `${JSON.stringify(fields).slice(0, -1)},${rest.slice(1)}`;
 }
 

@@ -72,7 +72,7 @@ export interface XdsBackend {
   watchService(service: string, client: XdsClient, onChange: () => void): ServiceWatch;
   /** A blocking query for the services that the client may read. */
   waitForCatalog(client: XdsClient, wait: CatalogWaitOptions): Promise<CatalogState>;
-  /** Returns for how long the cluster is known to have had no restore or recovery. */
+  /** Returns a lower bound on the age of the cluster epoch. A restore or recovery starts a new epoch. */
   getEpochAgeMs(): number;
   /** Returns a reporter that adds the client's calls to the cluster's call statistics. */
   openCallReporter(client: XdsClient): CallReporter;

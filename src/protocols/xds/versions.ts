@@ -32,7 +32,7 @@ export function isSameOrLater(version: Version, other: Version): boolean {
 export interface Elapsed {
   /** The time since the client's request. */
   readonly waitedMs: number;
-  /** For how long the cluster is known to have had no restore or recovery. */
+  /** A lower bound on the age of the cluster epoch. A restore or recovery starts a new epoch. */
   readonly epochAgeMs: number;
 }
 
