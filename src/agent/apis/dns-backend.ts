@@ -11,13 +11,15 @@ import { toHostKey } from '../../common/model/hosts.js';
 import type { Principal } from '../../protocols/api/member-fanout.js';
 import type { PoolMember } from '../../protocols/consul-common/pool.js';
 import { DNS_POLLING, type DnsBackend, type ResolvedName } from '../../protocols/dns/backend.js';
-import { parseName, type ServiceIndex } from '../../protocols/dns/name-parser.js';
+import { parseName, type ServiceNameLookup } from '../../protocols/dns/name-parser.js';
 import { ServiceNameTable } from '../../protocols/dns/service-name-table.js';
 import type { AgentCatalog } from '../catalog/agent-catalog.js';
 import type { ClusterInfo } from './cluster-info.js';
 
 const toNameTable = memoizeWeak((names: ReadonlySet<string>) => new ServiceNameTable(names));
-const toIndex = memoizeWeak((table: ServiceNameTable): ServiceIndex => table.filter(() => true));
+const toIndex = memoizeWeak(
+  (table: ServiceNameTable): ServiceNameLookup => table.filter(() => true),
+);
 
 const groupByNode = memoizeWeak((pool: readonly PoolMember[]) =>
   Map.groupBy(pool, ({ name }) => toHostKey(name)),

@@ -11,7 +11,7 @@
 import type { IpAddress } from '../../common/lib/net/address.js';
 
 /** Looks up services by their DNS names. */
-export interface ServiceIndex {
+export interface ServiceNameLookup {
   /**
    * Returns the service's name as spelled in the catalog. The lookup ignores case and treats "-"
    * and "_" as equal.
@@ -44,7 +44,7 @@ const PROTOCOLS: readonly string[] = ['_tcp', '_udp'];
  * Parses `name`, which is lowercase and relative to the zone (empty for the zone apex). Returns
  * undefined if the name does not exist.
  */
-export function parseName(name: string, index: ServiceIndex): ParsedName | undefined {
+export function parseName(name: string, index: ServiceNameLookup): ParsedName | undefined {
   if (name === '' || PROTOCOLS.includes(name)) return EMPTY_NON_TERMINAL;
   if (name.startsWith(GRPC_CONFIG_PREFIX)) {
     const service = index.find(name.slice(GRPC_CONFIG_PREFIX.length));
@@ -58,7 +58,7 @@ export function parseName(name: string, index: ServiceIndex): ParsedName | undef
   );
 }
 
-function parseSrvName(name: string, index: ServiceIndex): ParsedName | undefined {
+function parseSrvName(name: string, index: ServiceNameLookup): ParsedName | undefined {
   const lastLabelStart = name.lastIndexOf('._');
   if (lastLabelStart < 0) return undefined;
   const service = index.find(name.slice(1, lastLabelStart));
@@ -68,7 +68,7 @@ function parseSrvName(name: string, index: ServiceIndex): ParsedName | undefined
 }
 
 /** Parses TAG.SERVICE. Both parts may contain dots, so the longest existing service name wins. */
-function parseTaggedName(name: string, index: ServiceIndex): ParsedName | undefined {
+function parseTaggedName(name: string, index: ServiceNameLookup): ParsedName | undefined {
   for (let serviceNameStart = 0; ;) {
     const service = index.find(name.slice(serviceNameStart));
     if (service !== undefined)

@@ -1,6 +1,6 @@
 /** Lookup tables from DNS names, which ignore case, to a fixed set of service names. */
 import { toHostLabel } from '../../common/lib/net/address.js';
-import type { ServiceIndex } from './name-parser.js';
+import type { ServiceNameLookup } from './name-parser.js';
 
 export class ServiceNameTable {
   readonly #services: ReadonlyMap<string, readonly string[]>;
@@ -25,7 +25,7 @@ export class ServiceNameTable {
   }
 
   /** Returns an index in which only the services that pass `mayRead` exist. */
-  filter(mayRead: (service: string) => boolean): ServiceIndex {
+  filter(mayRead: (service: string) => boolean): ServiceNameLookup {
     return {
       find: (name) => {
         const matches = this.#services.get(toHostLabel(name))?.filter(mayRead);

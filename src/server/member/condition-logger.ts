@@ -8,11 +8,11 @@ import { DISK_FREE_BYTES_LOW } from '../../common/model/limits.js';
 import { quorumSize } from '../../common/model/membership.js';
 import type { ConfiguredMember } from '../../common/model/raft-log.js';
 import { RejectionLogThrottle } from '../../common/security/rejection-log-throttle.js';
-import type { AccessDenial } from './clients/read-authorizer.js';
 import type { DiskSpace } from './disk/disk-space.js';
 import type { Divergence } from './integrity/divergence-detection.js';
 import type { Core } from './member-core.js';
 import type { Peers } from './peers.js';
+import type { AccessDenial } from './read-authorizer.js';
 
 interface ConditionLoggerDeps {
   readonly logger: Logger;

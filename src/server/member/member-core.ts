@@ -25,7 +25,6 @@ import type { RaftMessage } from '../../common/model/raft-messages.js';
 import { Raft, type RaftOptions, type Ready } from '../raft/raft.js';
 import type { Tree } from '../state/state-machine.js';
 import { createClientSubsystem } from './clients/client-subsystem.js';
-import type { AccessDenial } from './clients/read-authorizer.js';
 import { ReadIndexRounds } from './clients/read-scheduler.js';
 import { ClusterDisks } from './disk/cluster-disks.js';
 import { createServiceIndexes } from './indexes/service-indexes.js';
@@ -53,6 +52,7 @@ import {
 } from './membership/membership-changes.js';
 import { OverloadDetector, type OverloadDetectorDeps } from './overload-detector.js';
 import { PeerOutbox, Peers, placeholderStatus } from './peers.js';
+import type { AccessDenial } from './read-authorizer.js';
 import { type AppliedAt, Applier } from './replica/log-applier.js';
 import { RolloutController } from './rollouts/rollout-controller.js';
 import type { Tuning } from './tuning-parameters.js';

@@ -56,7 +56,7 @@ import { PrimaryTable } from './primary-records.js';
 import { QuotaTable } from './quotas.js';
 import { RbacPolicy } from './rbac/policy.js';
 import { RegionTables } from './regions/tables.js';
-import { ServiceIndex } from './service-index.js';
+import { ServiceCountsCache } from './service-counts-cache.js';
 import { type SessionRecord, SessionTable } from './sessions.js';
 import { SingleRowTable } from './single-row-table.js';
 import { StorageUsage } from './storage-usage.js';
@@ -125,7 +125,7 @@ export class TreeState {
     this.markAccountChanged(this.sessions.get(id)),
   );
   readonly hostIndex = new HostIndex(this.nodes);
-  readonly services: ServiceIndex = new ServiceIndex(this);
+  readonly services: ServiceCountsCache = new ServiceCountsCache(this);
   readonly primaries = new PrimaryTable(this.tracker);
   readonly formerPrimaries = new FormerPrimaryTable(this.tracker);
   readonly epochStart = new SingleRowTable<EpochStartRow>(this.tracker, 'Repoch');

@@ -39,7 +39,7 @@ import {
   type NodeTable,
 } from '../../../src/server/state/node-table.js';
 import type { QuotaRecord } from '../../../src/server/state/quotas.js';
-import { ServiceIndex } from '../../../src/server/state/service-index.js';
+import { ServiceCountsCache } from '../../../src/server/state/service-counts-cache.js';
 import { SessionRecord } from '../../../src/server/state/sessions.js';
 import type { Tree } from '../../../src/server/state/state-machine.js';
 import type { TreeState } from '../../../src/server/state/state-tables.js';
@@ -380,7 +380,7 @@ function checkServiceIndex(state: TreeState): void {
   assert(state.suspects.takeChanged().length === 0, 'change of a suspect was not counted');
   for (const service of state.nodes.values()) {
     if (!isServicePath(service.path)) continue;
-    const [actual, rebuilt] = [state.services, new ServiceIndex(state)].map((index) => {
+    const [actual, rebuilt] = [state.services, new ServiceCountsCache(state)].map((index) => {
       const policy = index.getPolicy(service);
       const groups =
         policy.failOpen || policy.failover ? index.getCounts(service).listGroups() : [];

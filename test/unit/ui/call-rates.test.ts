@@ -5,7 +5,7 @@ import { CALL_REPORT_MS } from '../../../src/common/model/limits.js';
 import { getCallStats } from '../../../src/protocols/api/call-stats.js';
 import { getRecentCallStats } from '../../../src/protocols/http/ui/call-stats.js';
 import type { ViewDataSource } from '../../../src/protocols/http/ui/data-source.js';
-import { CallStatsStore, ReportLimiter } from '../../../src/server/member/clients/call-stats.js';
+import { CallStatsStore, ReportLimiter } from '../../../src/server/member/call-stats/call-stats.js';
 import { Driver, register } from '../../support/state/driver.js';
 
 const CLIENT = { identities: [], quotaKey: 'a', root: '/' };

@@ -29,6 +29,7 @@ import {
   QUIET_MS_MAX,
 } from '../../../common/model/stream-liveness.js';
 import { withEventPath } from '../../state/node-event.js';
+import { ReportLimiter } from '../call-stats/call-stats.js';
 import type {
   Attachment,
   AttachOptions,
@@ -41,10 +42,9 @@ import type {
   Sink,
   WatchStart,
 } from '../member-api.js';
+import { withRelativePath } from '../queries/query-context.js';
+import { estimateDeliveryBytes } from '../queries/response-size.js';
 import { isResumedWatch, type Subscriber, type Watch } from '../watches/watch-types.js';
-import { ReportLimiter } from './call-stats.js';
-import { withRelativePath } from './query-context.js';
-import { estimateDeliveryBytes } from './response-size.js';
 import { type WaitingWrite, WriteBackpressure } from './write-backpressure.js';
 
 /**

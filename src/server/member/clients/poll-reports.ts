@@ -14,7 +14,7 @@ import { validateName } from '../../../common/model/path.js';
 import type { State } from '../../state/state-machine.js';
 import { POLL_REPORT_BURST } from '../limits.js';
 import type { PollsReport } from '../member-api.js';
-import type { ReadAuthorizer } from './read-authorizer.js';
+import type { ReadAuthorizer } from '../read-authorizer.js';
 
 interface PollReportsDeps {
   readonly state: State;

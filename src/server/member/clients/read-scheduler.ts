@@ -19,14 +19,14 @@ import type { InstanceCounts } from '../indexes/instance-counts.js';
 import type { OmittedInstances } from '../indexes/omitted-instances.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { Delivery, Failure, ReadRequest, WatchStart } from '../member-api.js';
+import { executeQuery } from '../queries/queries.js';
+import { estimateResponseBytes, predictResponseBytes } from '../queries/response-size.js';
+import type { HealthReader, VersionReader } from '../queries/service-health.js';
+import { advanceIndexes } from '../queries/service-queries.js';
+import type { ReadAuthorizer } from '../read-authorizer.js';
 import { canWatchAsRegistrant } from '../watches/acl-filter.js';
 import { type WatchHub, watchesAllServices } from '../watches/watch-dispatcher.js';
 import { type ClientConnection, notApplied, type Slot } from './connection.js';
-import { executeQuery } from './queries.js';
-import type { ReadAuthorizer } from './read-authorizer.js';
-import { estimateResponseBytes, predictResponseBytes } from './response-size.js';
-import type { HealthReader, VersionReader } from './service-health.js';
-import { advanceIndexes } from './service-queries.js';
 
 interface ReadSchedulerDeps {
   readonly state: State;

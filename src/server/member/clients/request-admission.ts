@@ -33,6 +33,7 @@ import {
 import { qualifyPath, toNamespaceName } from '../../../common/model/namespace.js';
 import { ROOT, validatePath } from '../../../common/model/path.js';
 import type { State } from '../../state/state-machine.js';
+import type { CallStatsStore } from '../call-stats/call-stats.js';
 import { AUTHZ_PRECHECK_BYTES_MIN, HANDSHAKE_RETRY_AFTER_MS, POINT_READS_MAX } from '../limits.js';
 import type {
   AttachSessionRequest,
@@ -45,16 +46,15 @@ import type {
   WatchStart,
   WriteRequest,
 } from '../member-api.js';
+import type { ReadAuthorizer } from '../read-authorizer.js';
 import type { Tuning } from '../tuning-parameters.js';
 import { canWatch } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import type { AuthzPrecheck } from './authz-precheck.js';
-import type { CallStatsStore } from './call-stats.js';
 import type { CheckHeartbeatSender } from './check-heartbeats.js';
 import { type ClientConnection, notApplied, type SessionBinding, type Slot } from './connection.js';
 import type { HandshakeClass, HandshakeQueue } from './handshake-queue.js';
 import type { PollReports } from './poll-reports.js';
-import type { ReadAuthorizer } from './read-authorizer.js';
 import type { ReadScheduler } from './read-scheduler.js';
 import type { SessionReporter, SessionTracker } from './session-tracking.js';
 import { getCallerName } from './subscriber-status.js';

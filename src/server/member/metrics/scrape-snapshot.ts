@@ -26,7 +26,7 @@ import type { SubscriberCounts } from '../../../common/model/subscribers.js';
 import type { NodePage } from '../../state/node-listing.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { PeerTraffic, Traffic } from '../../transport/transport.js';
-import type { CallStatsStore } from '../clients/call-stats.js';
+import type { CallStatsStore } from '../call-stats/call-stats.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
 import type { DepartureCount } from '../events/recent-events.js';
 import { COUNTER_BY_STATE, type InstanceCounts } from '../indexes/instance-counts.js';

@@ -24,11 +24,11 @@ import {
   type Slot,
   unknownOutcome,
 } from '../clients/connection.js';
-import type { ReadAuthorizer } from '../clients/read-authorizer.js';
 import type { ReadScheduler } from '../clients/read-scheduler.js';
 import type { RequestAdmission } from '../clients/request-admission.js';
 import type { SessionTracker } from '../clients/session-tracking.js';
 import { AppliedEntry, type ServiceIndex } from '../indexes/service-index.js';
+import type { ReadAuthorizer } from '../read-authorizer.js';
 import type { WatchHub } from '../watches/watch-dispatcher.js';
 import { failCancelledWrite } from '../writes/write-deadlines.js';
 import type { OriginQueue } from '../writes/write-forwarding.js';

@@ -25,7 +25,7 @@ import type {
 } from '../../../common/model/peer-messages.js';
 import type { Release } from '../../../common/model/release.js';
 import type { FailureCounts, Rollout } from '../../../common/model/rollout.js';
-import type { CallStatsStore } from '../clients/call-stats.js';
+import type { CallStatsStore } from '../call-stats/call-stats.js';
 import type { VersionTracker } from '../indexes/version-tracker.js';
 import type { VersionedService } from '../indexes/versioned-service.js';
 import type { LeaderDuties, LeaderLog } from '../leader/leader-duties.js';

@@ -42,7 +42,7 @@ export function applySetRule(body: SetRule, context: ApplyContext): Outcome {
   return DONE;
 }
 
-/** Whether a member sent the command on its own, as it does in `member/initial-access.ts`. */
+/** Whether a member sent the command on its own, as it does in `assembly/initial-access.ts`. */
 function isInitialization({ envelope: { identities }, state }: ApplyContext): boolean {
   const isFromMember = identities.length === 1 && identities[0] === LOCAL_MEMBER_IDENTITY;
   return isFromMember && state.version.current >= INITIAL_ENFORCEMENT_VERSION;

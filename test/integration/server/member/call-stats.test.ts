@@ -9,7 +9,10 @@ import { CallTimes, type CallTimesRow } from '../../../../src/common/lib/latency
 import type { ServiceReport } from '../../../../src/common/model/call-stats.js';
 import { CALL_REPORT_ROWS_MAX } from '../../../../src/common/model/limits.js';
 import { MAX_MEMORY_BUDGETS } from '../../../../src/common/model/memory-budgets.js';
-import { CallStatsStore, ReportLimiter } from '../../../../src/server/member/clients/call-stats.js';
+import {
+  CallStatsStore,
+  ReportLimiter,
+} from '../../../../src/server/member/call-stats/call-stats.js';
 import { SessionBinding } from '../../../../src/server/member/clients/connection.js';
 import { toServiceData } from '../../../support/builders/release.js';
 import { collectGarbage } from '../../../support/runner/garbage-collection.js';

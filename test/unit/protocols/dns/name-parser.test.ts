@@ -3,11 +3,11 @@
 import { expect, test } from 'vitest';
 import type { PrimaryStatus } from '../../../../src/common/model/primary.js';
 import { selectEndpoints, toSrvTargets } from '../../../../src/protocols/dns/instance-selection.js';
-import { parseName, type ServiceIndex } from '../../../../src/protocols/dns/name-parser.js';
+import { parseName, type ServiceNameLookup } from '../../../../src/protocols/dns/name-parser.js';
 import { instance } from '../../../support/builders/instance.js';
 import { consulInstance } from '../../../support/protocols/consul/instance.js';
 
-function createServiceIndex(...services: string[]): ServiceIndex {
+function createServiceIndex(...services: string[]): ServiceNameLookup {
   return {
     find: (name) => services.find((entry) => entry === name),
     hasSuffix: (name) => services.some((entry) => entry.endsWith(`.${name}`)),

@@ -8,7 +8,7 @@ import { UI_ROWS_MAX } from '../../../../src/protocols/http/limits.js';
 import type { ViewDataSource } from '../../../../src/protocols/http/ui/data-source.js';
 import { buildServiceGraphs } from '../../../../src/protocols/http/ui/service-graphs.js';
 import { buildSubscribers } from '../../../../src/protocols/http/ui/subscribers-view.js';
-import { CallerRates } from '../../../../src/server/member/clients/caller-rates.js';
+import { CallerRates } from '../../../../src/server/member/call-stats/caller-rates.js';
 
 const NO_OTHER_MEMBERS = async () => ({ responses: [], unreachableMembers: [] });
 

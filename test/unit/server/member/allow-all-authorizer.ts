@@ -1,5 +1,5 @@
 /** Returns a read authorizer for a cluster without access rules, which allows every read. */
-import { ReadAuthorizer } from '../../../../src/server/member/clients/read-authorizer.js';
+import { ReadAuthorizer } from '../../../../src/server/member/read-authorizer.js';
 import { Tree } from '../../../../src/server/state/state-machine.js';
 
 export function createAllowAllAuthorizer(): ReadAuthorizer {

@@ -4,7 +4,7 @@
 import { expect, test } from 'vitest';
 import { asMemberId } from '../../../../src/common/model/id-types.js';
 import type { CallCount, MemberStatus } from '../../../../src/common/model/peer-messages.js';
-import { ClusterCallCounts } from '../../../../src/server/member/clients/cluster-call-counts.js';
+import { ClusterCallCounts } from '../../../../src/server/member/call-stats/cluster-call-counts.js';
 import { CALL_COUNTS_SHARED_MAX } from '../../../../src/server/member/limits.js';
 
 const PEER = asMemberId('00000000000000bb');

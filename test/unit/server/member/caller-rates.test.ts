@@ -1,7 +1,7 @@
 /** Tests the request rates by caller: their value, their expiry and their limit. */
 import { expect, test } from 'vitest';
 import { NO_CALLS } from '../../../../src/common/lib/latency-histogram.js';
-import { CallerRates } from '../../../../src/server/member/clients/caller-rates.js';
+import { CallerRates } from '../../../../src/server/member/call-stats/caller-rates.js';
 import { CALLER_RATES_MAX } from '../../../../src/server/member/limits.js';
 
 const times = { ...NO_CALLS, untimedCalls: 40, connects: 10, failedConnects: 10 };

@@ -8,9 +8,12 @@ import { expect, test } from 'vitest';
 import { withRollout } from '../../../../src/common/catalog/rollout.js';
 import type { CallResults } from '../../../../src/common/model/call-stats.js';
 import { getStageKey } from '../../../../src/common/model/split.js';
-import { CallStatsStore, ReportLimiter } from '../../../../src/server/member/clients/call-stats.js';
+import {
+  CallStatsStore,
+  ReportLimiter,
+} from '../../../../src/server/member/call-stats/call-stats.js';
 import { SessionBinding } from '../../../../src/server/member/clients/connection.js';
-import { ReadAuthorizer } from '../../../../src/server/member/clients/read-authorizer.js';
+import { ReadAuthorizer } from '../../../../src/server/member/read-authorizer.js';
 import { toServiceData } from '../../../support/builders/release.js';
 import {
   calls,

@@ -12,12 +12,12 @@ import {
   UNPAGED_RESPONSE_BYTES_MAX,
 } from '../../../../src/common/model/limits.js';
 import { toNamespaceRoot } from '../../../../src/common/model/namespace.js';
-import { executeQuery } from '../../../../src/server/member/clients/queries.js';
 import { InstanceCounts } from '../../../../src/server/member/indexes/instance-counts.js';
 import {
   INSTANCES_COUNTED_PER_PAGE_MAX,
   POINT_READS_MAX,
 } from '../../../../src/server/member/limits.js';
+import { executeQuery } from '../../../../src/server/member/queries/queries.js';
 import type { Query, QueryResult } from '../../../../src/server/member/read-query-types.js';
 import { spec } from '../../../support/builders/instance.js';
 import { nameListToArray } from '../../../support/builders/names.js';

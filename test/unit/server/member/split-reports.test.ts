@@ -7,13 +7,16 @@ import { expect, test } from 'vitest';
 import { CallTimes, NO_CALLS } from '../../../../src/common/lib/latency-histogram.js';
 import type { Rule } from '../../../../src/common/model/access.js';
 import { mergeCallPages } from '../../../../src/protocols/api/call-stats.js';
-import { CallStatsStore, ReportLimiter } from '../../../../src/server/member/clients/call-stats.js';
+import {
+  CallStatsStore,
+  ReportLimiter,
+} from '../../../../src/server/member/call-stats/call-stats.js';
 import { SessionBinding } from '../../../../src/server/member/clients/connection.js';
+import { SPLIT_REPORTERS_MAX } from '../../../../src/server/member/limits.js';
 import {
   type AccessDenial,
   ReadAuthorizer,
-} from '../../../../src/server/member/clients/read-authorizer.js';
-import { SPLIT_REPORTERS_MAX } from '../../../../src/server/member/limits.js';
+} from '../../../../src/server/member/read-authorizer.js';
 import { mentioning } from '../../../support/assertions/errors.js';
 import { toServiceData } from '../../../support/builders/release.js';
 import { register, set } from '../../../support/state/driver.js';

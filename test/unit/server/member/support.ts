@@ -15,7 +15,6 @@ import {
   type SessionId,
 } from '../../../../src/common/model/id-types.js';
 import { ClientConnection } from '../../../../src/server/member/clients/connection.js';
-import type { AccessDenial } from '../../../../src/server/member/clients/read-authorizer.js';
 import type {
   Attachment,
   AttachOptions,
@@ -24,6 +23,7 @@ import type {
   WatchScope,
 } from '../../../../src/server/member/member-api.js';
 import { Core, type Effects } from '../../../../src/server/member/member-core.js';
+import type { AccessDenial } from '../../../../src/server/member/read-authorizer.js';
 import type { Query } from '../../../../src/server/member/read-query-types.js';
 import { DEFAULT_TUNING, type Tuning } from '../../../../src/server/member/tuning-parameters.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../../src/server/raft/raft.js';

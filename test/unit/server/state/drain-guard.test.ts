@@ -9,7 +9,7 @@ import {
 } from '../../../../src/common/model/cluster-version.js';
 import { NO_INDEX } from '../../../../src/common/model/id-types.js';
 import type { InstanceSpec } from '../../../../src/common/model/instance.js';
-import { toDryRunSender } from '../../../../src/server/member/clients/managed-queries.js';
+import { toDryRunSender } from '../../../../src/server/member/queries/managed-queries.js';
 import { setRelease } from '../../../support/builders/release.js';
 import { drainHost, HostDriver, override, registration } from '../../../support/state/hosts.js';
 

@@ -4,62 +4,69 @@
  * the state again. It is not restarted after repeated fencing or any other failure.
  */
 
-import { VERSION } from '../../common/gen/version.js';
-import type { Cancel, Logger, Time } from '../../common/lib/environment.js';
-import { getMemoryBudgets } from '../../common/lib/memory/process-memory.js';
-import { systemTime } from '../../common/lib/time/system-clock.js';
-import { withTimeout } from '../../common/lib/time/timeout.js';
-import { INITIAL_ENFORCEMENT_VERSION } from '../../common/model/access-versions.js';
-import { DEFAULT_CLUSTER_NAME } from '../../common/model/cluster-epoch.js';
-import { FIRST_VERSION } from '../../common/model/cluster-version.js';
-import { isRollcallError, RollcallError } from '../../common/model/errors.js';
-import type { MemberId } from '../../common/model/id-types.js';
-import type { BufferingLogger } from '../../common/model/log-buffer.js';
-import { rejectedResponse } from '../../common/model/membership.js';
-import type { MemoryBudgets } from '../../common/model/memory-budgets.js';
-import { normalizeNamespace } from '../../common/model/namespace.js';
-import { ROOT } from '../../common/model/path.js';
-import type { PeerAuthMode } from '../../common/model/peer-messages.js';
-import type { JoinSecret } from '../../common/security/auth/join-secret.js';
-import { RejectionLogThrottle } from '../../common/security/rejection-log-throttle.js';
-import type { TlsMode } from '../../common/security/tls/acceptor.js';
-import type { CredentialReloader } from '../../common/security/tls/certificate-reloader.js';
-import { type ApiContext, createApiContext } from '../../protocols/api/api-context.js';
+import { VERSION } from '../common/gen/version.js';
+import type { Cancel, Logger, Time } from '../common/lib/environment.js';
+import { getMemoryBudgets } from '../common/lib/memory/process-memory.js';
+import { systemTime } from '../common/lib/time/system-clock.js';
+import { withTimeout } from '../common/lib/time/timeout.js';
+import { INITIAL_ENFORCEMENT_VERSION } from '../common/model/access-versions.js';
+import { DEFAULT_CLUSTER_NAME } from '../common/model/cluster-epoch.js';
+import { FIRST_VERSION } from '../common/model/cluster-version.js';
+import { isRollcallError, RollcallError } from '../common/model/errors.js';
+import type { MemberId } from '../common/model/id-types.js';
+import type { BufferingLogger } from '../common/model/log-buffer.js';
+import { rejectedResponse } from '../common/model/membership.js';
+import type { MemoryBudgets } from '../common/model/memory-budgets.js';
+import { normalizeNamespace } from '../common/model/namespace.js';
+import { ROOT } from '../common/model/path.js';
+import type { PeerAuthMode } from '../common/model/peer-messages.js';
+import type { JoinSecret } from '../common/security/auth/join-secret.js';
+import { RejectionLogThrottle } from '../common/security/rejection-log-throttle.js';
+import type { TlsMode } from '../common/security/tls/acceptor.js';
+import type { CredentialReloader } from '../common/security/tls/certificate-reloader.js';
+import { type ApiContext, createApiContext } from '../protocols/api/api-context.js';
 import {
   type MemberTask,
   type ProtocolContext,
   type ProtocolServer,
   type ProtocolServerConfig,
   scopeToNamespace,
-} from '../../protocols/api/protocol-adapter.js';
-import { createFileDisk } from '../storage/file-disk.js';
-import { generateMemberId, NO_MEMBERS } from '../storage/member-identity.js';
-import { createCryptoRandom, type MemberStorage, openStorage } from '../storage/open-storage.js';
-import { isMemberRunning } from '../transport/bootstrap.js';
-import { joinCluster } from '../transport/joining.js';
-import { PeerAuthenticator } from '../transport/peer-auth.js';
-import { createSocketTransport, type SocketTransport } from '../transport/socket-transport.js';
-import { createDenialLogger, createRejectionLogger } from './condition-logger.js';
-import { ConnectionLimiter } from './connection-limiter.js';
+} from '../protocols/api/protocol-adapter.js';
+import { createDenialLogger, createRejectionLogger } from '../server/member/condition-logger.js';
+import { ConnectionLimiter } from '../server/member/connection-limiter.js';
 import {
   describeIgnoredInitialMembers,
   type InitialMember,
   restrictDataDirPermissions,
   validateDataDirOwner,
   writeOwnerToken,
-} from './data-dir.js';
-import { createSelfCheck } from './diagnostics/self-check.js';
-import { type DiskSpace, watchDiskSpace } from './disk/disk-space.js';
+} from '../server/member/data-dir.js';
+import { createSelfCheck } from '../server/member/diagnostics/self-check.js';
+import { type DiskSpace, watchDiskSpace } from '../server/member/disk/disk-space.js';
+import { Fenced, FencingLimit } from '../server/member/integrity/divergence-detection.js';
+import { createIssuerKeyStore } from '../server/member/issuer-key-store.js';
+import { type AssembledMember, assembleMember } from '../server/member/member.js';
+import type { MemberApi } from '../server/member/member-api.js';
+import { epochSupersededError } from '../server/member/membership/membership-planner.js';
+import { createMetrics, type Metrics } from '../server/member/metrics/metrics.js';
+import { createSnapshotReader } from '../server/member/metrics/scrape-snapshot.js';
+import { placeholderStatus } from '../server/member/peers.js';
+import { DEFAULT_TUNING, type Tuning, toMemoryTuning } from '../server/member/tuning-parameters.js';
+import { createFileDisk } from '../server/storage/file-disk.js';
+import { generateMemberId, NO_MEMBERS } from '../server/storage/member-identity.js';
+import {
+  createCryptoRandom,
+  type MemberStorage,
+  openStorage,
+} from '../server/storage/open-storage.js';
+import { isMemberRunning } from '../server/transport/bootstrap.js';
+import { joinCluster } from '../server/transport/joining.js';
+import { PeerAuthenticator } from '../server/transport/peer-auth.js';
+import {
+  createSocketTransport,
+  type SocketTransport,
+} from '../server/transport/socket-transport.js';
 import { initializeAccess } from './initial-access.js';
-import { Fenced, FencingLimit } from './integrity/divergence-detection.js';
-import { createIssuerKeyStore } from './issuer-key-store.js';
-import { type AssembledMember, assembleMember } from './member.js';
-import type { MemberApi } from './member-api.js';
-import { epochSupersededError } from './membership/membership-planner.js';
-import { createMetrics, type Metrics } from './metrics/metrics.js';
-import { createSnapshotReader } from './metrics/scrape-snapshot.js';
-import { placeholderStatus } from './peers.js';
-import { DEFAULT_TUNING, type Tuning, toMemoryTuning } from './tuning-parameters.js';
 
 /**
  * Handle of a running member. `service` and `protocolServers` belong to the current boot and change

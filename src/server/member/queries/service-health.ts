@@ -4,8 +4,8 @@ import { evaluateHealth } from '../../../common/catalog/service-health.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import type { ServiceHealth } from '../../../common/model/service-health.js';
 import type { VersionSummary } from '../../../common/model/split.js';
+import type { ClusterCallCounts } from '../call-stats/cluster-call-counts.js';
 import type { InstanceCounts } from '../indexes/instance-counts.js';
-import type { ClusterCallCounts } from './cluster-call-counts.js';
 
 interface HealthReaderDeps {
   readonly counts: Pick<InstanceCounts, 'getHealthInput'>;

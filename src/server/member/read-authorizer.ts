@@ -3,7 +3,7 @@
  * requests that protocol adapters serve themselves.
  */
 
-import { getClientIdentities } from '../../../common/admission/fair-share.js';
+import { getClientIdentities } from '../../common/admission/fair-share.js';
 import {
   type AccessMode,
   ANONYMOUS_IDENTITY,
@@ -11,11 +11,11 @@ import {
   type IssuerRule,
   type TokenRule,
   type Verb,
-} from '../../../common/model/access.js';
-import { READ } from '../../../common/model/node.js';
-import { parentPath, ROOT } from '../../../common/model/path.js';
-import type { State } from '../../state/state-machine.js';
-import type { AccessChecker } from '../member-api.js';
+} from '../../common/model/access.js';
+import { READ } from '../../common/model/node.js';
+import { parentPath, ROOT } from '../../common/model/path.js';
+import type { State } from '../state/state-machine.js';
+import type { AccessChecker } from './member-api.js';
 
 export interface AccessDenial {
   readonly identities: readonly string[];

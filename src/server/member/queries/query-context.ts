@@ -6,8 +6,8 @@ import type { Registrant } from '../../state/state-tables.js';
 import type { InstanceCounts } from '../indexes/instance-counts.js';
 import type { OmittedInstances } from '../indexes/omitted-instances.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
+import type { ReadAuthorizer } from '../read-authorizer.js';
 import type { Query, QueryResult } from '../read-query-types.js';
-import type { ReadAuthorizer } from './read-authorizer.js';
 import type { HealthReader, VersionReader } from './service-health.js';
 
 /**

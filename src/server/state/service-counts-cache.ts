@@ -18,7 +18,7 @@ export interface ServicePolicy extends FallbackPolicy {
   readonly failover: FailoverPolicy | undefined;
 }
 
-export class ServiceIndex {
+export class ServiceCountsCache {
   readonly #state: InstanceTables;
   readonly #policies = new WeakMap<NodeRecord, ServicePolicy>();
   /** By service node. The instances are identified by their paths. */

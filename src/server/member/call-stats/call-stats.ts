@@ -55,8 +55,8 @@ import type { CallerRate } from '../../../common/model/subscribers.js';
 import type { State } from '../../state/state-machine.js';
 import { CALLS_MINUTE_SHARE, CALLS_PER_REPORT_MAX, SPLIT_REPORTERS_MAX } from '../limits.js';
 import type { AttachOptions } from '../member-api.js';
+import type { ReadAuthorizer } from '../read-authorizer.js';
 import { CallerRates } from './caller-rates.js';
-import type { ReadAuthorizer } from './read-authorizer.js';
 
 const MINUTE_MS = 60_000;
 /**

@@ -1,24 +1,31 @@
 /** Connects a probe runner to a member's state, network and API. */
 
-import { CheckAllowlist } from '../../../common/health/allowlist.js';
-import { runCheck } from '../../../common/health/check-loop.js';
-import { createProbe } from '../../../common/health/probes/probe.js';
-import type { ProbePolicy } from '../../../common/health/probes/probe-policy.js';
-import type { Cancel } from '../../../common/lib/environment.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
-import { RECHECK_VERSION } from '../../../common/model/cluster-version.js';
-import { isRollcallError } from '../../../common/model/errors.js';
-import type { CheckResult, Probe } from '../../../common/model/health-check.js';
-import { extractNamespaceRoot, toNamespaceName } from '../../../common/model/namespace.js';
-import type { TreeNode } from '../../../common/model/node.js';
-import { lastPathSegment, parentPath } from '../../../common/model/path.js';
-import { createFaultHandler } from '../../../protocols/api/fault-isolation.js';
-import { ManagedInstances } from '../../../protocols/api/managed-instances.js';
-import type { MemberTaskContext } from '../../../protocols/api/protocol-adapter.js';
-import type { MemberApi } from '../member-api.js';
-import { createHostLookup } from './host-lookup.js';
-import { createMemberPolicy, ForbiddenAddressError } from './member-policy.js';
-import { type ProbedInstance, ProbeRunner, type ProbeRunnerDeps } from './probe-runner.js';
+import { CheckAllowlist } from '../common/health/allowlist.js';
+import { runCheck } from '../common/health/check-loop.js';
+import { createProbe } from '../common/health/probes/probe.js';
+import type { ProbePolicy } from '../common/health/probes/probe-policy.js';
+import type { Cancel } from '../common/lib/environment.js';
+import { LOCAL_MEMBER_IDENTITY } from '../common/model/access.js';
+import { RECHECK_VERSION } from '../common/model/cluster-version.js';
+import { isRollcallError } from '../common/model/errors.js';
+import type { CheckResult, Probe } from '../common/model/health-check.js';
+import { extractNamespaceRoot, toNamespaceName } from '../common/model/namespace.js';
+import type { TreeNode } from '../common/model/node.js';
+import { lastPathSegment, parentPath } from '../common/model/path.js';
+import { createFaultHandler } from '../protocols/api/fault-isolation.js';
+import { ManagedInstances } from '../protocols/api/managed-instances.js';
+import type { MemberTaskContext } from '../protocols/api/protocol-adapter.js';
+import type { MemberApi } from '../server/member/member-api.js';
+import { createHostLookup } from '../server/member/probes/host-lookup.js';
+import {
+  createMemberPolicy,
+  ForbiddenAddressError,
+} from '../server/member/probes/member-policy.js';
+import {
+  type ProbedInstance,
+  ProbeRunner,
+  type ProbeRunnerDeps,
+} from '../server/member/probes/probe-runner.js';
 
 /** Sends one probe from this member. Rejects if it has no result, or if `signal` aborts. */
 export type SendProbe = (

@@ -1,12 +1,12 @@
 /** The importer in virtual time, between the SDK's watch and a real state machine. */
 
 import { expect, test } from 'vitest';
+import { SERVICE_COPIES_MAX } from '../../../../src/assembly/regions/limits.js';
+import { LinkImporter } from '../../../../src/assembly/regions/link-importer.js';
+import type { RemoteClient } from '../../../../src/assembly/regions/remote-region.js';
 import type { SnapshotCheck } from '../../../../src/client/api/internal.js';
 import { TreeWatch } from '../../../../src/client/core/watch.js';
 import type * as wire from '../../../../src/common/gen/index.js';
-import { SERVICE_COPIES_MAX } from '../../../../src/server/regions/limits.js';
-import { LinkImporter } from '../../../../src/server/regions/link-importer.js';
-import type { RemoteClient } from '../../../../src/server/regions/remote-region.js';
 import { createLag } from '../../../support/builders/lag.js';
 import { TestTime } from '../../../support/client/test-time.js';
 import { copy, RegionDriver } from '../../../support/state/regions.js';

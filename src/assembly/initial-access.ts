@@ -2,12 +2,12 @@
  * Enforces access control on a new cluster before a member opens its client ports, so that it is
  * never reachable and open.
  */
-import type { Logger } from '../../common/lib/environment.js';
-import { LOCAL_MEMBER_IDENTITY, type Rule } from '../../common/model/access.js';
-import { RollcallError } from '../../common/model/errors.js';
-import { ROOT } from '../../common/model/path.js';
-import type { CallContext } from '../../protocols/api/fault-isolation.js';
-import { type LocalClient, withLocalClient } from '../../protocols/api/local-client.js';
+import type { Logger } from '../common/lib/environment.js';
+import { LOCAL_MEMBER_IDENTITY, type Rule } from '../common/model/access.js';
+import { RollcallError } from '../common/model/errors.js';
+import { ROOT } from '../common/model/path.js';
+import type { CallContext } from '../protocols/api/fault-isolation.js';
+import { type LocalClient, withLocalClient } from '../protocols/api/local-client.js';
 
 const RETRY_MS = 500;
 
