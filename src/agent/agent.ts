@@ -10,13 +10,13 @@ import { createTokenSource, getTokenNamespace } from '../client/core/token.js';
 import { findTls } from '../client/find-endpoints.js';
 import type { ClientOptions } from '../client/index.js';
 import { resolveClientConfig } from '../client/options.js';
+import { formatAgentLabel } from '../common/codec/agent-label.js';
 import { isForeignCredential } from '../common/codec/api-token.js';
 import type { Logger } from '../common/lib/environment.js';
 import { extractHost, parseHostPort } from '../common/lib/net/address.js';
 import { systemTime } from '../common/lib/time/system-clock.js';
 import { RollcallError } from '../common/model/errors.js';
 import { DEFAULT_NAMESPACE } from '../common/model/namespace.js';
-import { formatAgentLabel } from '../common/model/session.js';
 import type { InheritedSockets } from '../common/rpc/inherited-sockets.js';
 import { listenOnAll } from '../common/rpc/tcp-listener.js';
 import { AgentCatalog } from './catalog/agent-catalog.js';
@@ -429,9 +429,9 @@ function createContext(options: AgentOptions): AgentContext {
       { ...defaults, cacheDir: join(settings.dataDir, 'cache') },
       mode,
     ),
-    connect: ({ token, ...options }) =>
+    connect: ({ token, delegator, ...options }) =>
       token === undefined
-        ? connectInternal(endpoints, { ...defaults, ...options }, mode)
+        ? connectInternal(endpoints, { ...defaults, ...options }, { ...mode, delegator })
         : connectInternal(
             endpoints,
             { ...delegated, ...options, token },

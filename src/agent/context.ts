@@ -5,6 +5,7 @@ import type { Registry } from 'prom-client';
 import type { InternalClient } from '../client/api/internal.js';
 import type { ClientOptions } from '../client/index.js';
 import type { Logger, Time } from '../common/lib/environment.js';
+import type { Delegator } from '../common/model/session.js';
 import type { InheritedSockets } from '../common/rpc/inherited-sockets.js';
 
 export interface AgentSettings {
@@ -47,6 +48,11 @@ export interface NetworkAccess {
   admit(socket: Socket): boolean;
 }
 
+export interface AgentClientOptions extends ClientOptions {
+  /** The expired token for which the client registers instances with the agent's credentials. */
+  readonly delegator?: Delegator | undefined;
+}
+
 export interface AgentContext {
   /** Set for the `--listen` address, where `client` and `connect` have that address's token. */
   readonly network?: NetworkAccess | undefined;
@@ -65,7 +71,7 @@ export interface AgentContext {
    * Opens another client with the agent's endpoints, TLS settings and namespace. It has the agent's
    * credentials unless `options.token` is set; then it has only that token.
    */
-  connect(options: ClientOptions): InternalClient;
+  connect(options: AgentClientOptions): InternalClient;
 }
 
 export interface Listener {

@@ -15,6 +15,7 @@ import { SESSION_TIMEOUT_MS_DEFAULT } from '../common/model/limits.js';
 import { ROOT, validatePath } from '../common/model/path.js';
 import type { Lag } from '../common/model/reader-lag.js';
 import { LOCAL_REGION } from '../common/model/regions.js';
+import type { Delegator } from '../common/model/session.js';
 import { toPlainMessage } from '../common/rpc/protobuf-schema.js';
 import { internalServices, services } from '../common/rpc/service-definitions.js';
 import { createAdminApi, fetchCallStats } from './admin/admin.js';
@@ -92,6 +93,8 @@ export interface ClientDeps {
   readonly onShutdownSignal?: (subscriber: SignalSubscriber) => () => void;
   /** Emits a process warning. It is set only if the application has no logger. */
   readonly emitWarning?: ((text: string) => void) | undefined;
+  /** The expired token for which an agent opens the client's sessions. */
+  readonly delegator?: Delegator | undefined;
 }
 
 /** The dependencies, configuration and shared connections that all parts of the client use. */

@@ -12,6 +12,7 @@ import {
   RollcallError,
 } from '../common/model/errors.js';
 import { normalizeNamespace } from '../common/model/namespace.js';
+import type { Delegator } from '../common/model/session.js';
 import type { InternalClient } from './api/internal.js';
 import { RollcallClient } from './client.js';
 import type { ChannelFactory } from './core/channel.js';
@@ -58,6 +59,7 @@ export function connect(
  * `isDelegated` means that the token is another program's, which must not gain this host's roles.
  * `dropsDeniedLists` means that the client serves other programs, which must lose what it may no
  * longer read.
+ * `delegator` is the expired token whose revocation removes the client's instances.
  * `wrapChannels` lets a test cluster inject faults.
  * @internal
  */
@@ -67,6 +69,7 @@ export function connectInternal(
   {
     isDelegated = false,
     dropsDeniedLists = false,
+    delegator = undefined as Delegator | undefined,
     wrapChannels = (open: ChannelFactory) => open,
   } = {},
 ): InternalClient {
@@ -89,6 +92,7 @@ export function connectInternal(
     machine: systemHostNetwork,
     onShutdownSignal,
     dropsDeniedLists,
+    delegator,
     emitWarning: options.logger === undefined ? createWarningEmitter(log) : undefined,
   };
   const { cacheDir, namespace } = config;

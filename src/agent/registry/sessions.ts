@@ -4,6 +4,7 @@ import type { StoredSession } from '../../client/api/client.js';
 import type { InternalClient } from '../../client/api/internal.js';
 import { ObservableValue } from '../../client/core/observable.js';
 import type { DesiredInstance, Registration } from '../../client/index.js';
+import { formatAgentLabel } from '../../common/codec/agent-label.js';
 import { parseToken } from '../../common/codec/api-token.js';
 import { instancePath } from '../../common/codec/instance.js';
 import { type Backoff, equalJitterDelayMs } from '../../common/lib/backoff.js';
@@ -12,7 +13,6 @@ import { findIssuerName } from '../../common/model/access.js';
 import { type AgentReport, EMPTY_REPORT } from '../../common/model/agent-problems.js';
 import { isHostEntry } from '../../common/model/host-checks.js';
 import { isRejection, toRollcallError } from '../../common/model/registration-errors.js';
-import { formatAgentLabel } from '../../common/model/session.js';
 import type { InstanceRef } from '../../protocols/api/managed-instances.js';
 import type { InstanceRecord } from './instance-record.js';
 import { PRUNE_WAIT_MS } from './limits.js';
@@ -34,13 +34,18 @@ export interface SessionFile extends SessionOwner {
 
 const AGENT: SessionOwner = { token: undefined };
 
-/** One JWT may have registered its instances through different groups, which need different labels. */
+/**
+ * One JWT may have registered its instances through different groups, which need different labels
+ * in a cluster before version 15.
+ */
 function toSessionKey({ token = '', isDelegated, delegator }: SessionOwner): string {
   return isDelegated ? ['expired', token, ...(delegator?.identities ?? [])].join('\n') : token;
 }
 
 function toClientOptions({ token, isDelegated, delegator }: SessionOwner, host: string) {
-  return { token: isDelegated ? undefined : token, label: formatAgentLabel(host, delegator) };
+  if (!isDelegated) return { token, label: formatAgentLabel(host) };
+  // A cluster before version 15 takes the delegator from the label.
+  return { token: undefined, delegator, label: formatAgentLabel(host, delegator) };
 }
 
 /** The session of one identity. */

@@ -14,6 +14,7 @@ import { backoffDelayMs } from '../../common/lib/backoff.js';
 import type { Time } from '../../common/lib/environment.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
+import type { Delegator } from '../../common/model/session.js';
 import { fromErrorDetail, wasNotApplied } from '../../common/rpc/error-conversion.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import type { CallOptions, ClientLogger } from '../types.js';
@@ -50,6 +51,7 @@ export interface ConnectionOptions extends SessionStreamDeps {
   readonly failFast: boolean;
   /** Human-readable description of the client, attached to its session. */
   readonly label: string;
+  readonly delegator?: Delegator | undefined;
   readonly log: ClientLogger;
 }
 
@@ -111,12 +113,13 @@ export class Connection {
   isDetached = false;
 
   constructor(options: ConnectionOptions) {
-    const { clientState, time, session, label, entropy, log } = options;
+    const { clientState, time, session, label, delegator, entropy, log } = options;
     this.#options = options;
     this.#time = time;
     this.#refusals = new AuthErrorTracker(log, {});
     this.seen = clientState.cluster;
-    this.sessionManager = new SessionManager(session, label, entropy);
+    const owner = { label, ...(delegator && { delegator }) };
+    this.sessionManager = new SessionManager(session, owner, entropy);
     // Nobody waits for the close of a lost session, so it does not keep the process alive.
     const isCleanup = session.lost !== undefined;
     this.#keepAlive = isCleanup ? () => undefined : createKeepAlive(time);

@@ -5,6 +5,7 @@
 
 import type { OpenSessionResponse } from '../../common/gen/index.js';
 import { UNCONFIRMED_SESSIONS_MAX } from '../../common/model/client-limits.js';
+import type { Delegator } from '../../common/model/session.js';
 import { CLOCK_RATE_ERROR, TCP_KEEPALIVE_MS } from '../limits.js';
 import type { ClientLogger, SessionDescription, SessionState, StoredSession } from '../types.js';
 import type { Entropy } from './entropy.js';
@@ -270,6 +271,12 @@ const SECRET_BYTES = 16;
  */
 const UNANSWERED_HANDSHAKES_MAX = 16;
 
+/** How a client describes itself in each session that it opens. */
+interface SessionOwner {
+  readonly label: string;
+  readonly delegator?: Delegator;
+}
+
 /**
  * Manages the session of one connection: its secret and ID, whether the current stream is attached
  * to it, and its state. A lazy session is opened by the first write and replaced when lost. Any
@@ -278,7 +285,7 @@ const UNANSWERED_HANDSHAKES_MAX = 16;
  */
 export class SessionManager {
   readonly config: SessionConfig;
-  readonly #label: string;
+  readonly #owner: SessionOwner;
   readonly #entropy: Entropy;
   readonly state = new ObservableValue<SessionState>('SUSPENDED');
   /** True while a session of registrations is past the time at which any other would be LOST. */
@@ -306,9 +313,9 @@ export class SessionManager {
    */
   #unansweredHandshakes = 0;
 
-  constructor(config: SessionConfig, label: string, entropy: Entropy) {
+  constructor(config: SessionConfig, owner: SessionOwner, entropy: Entropy) {
     this.config = config;
-    this.#label = label;
+    this.#owner = owner;
     this.#entropy = entropy;
     this.#stored = config.stored;
     this.#secret = config.stored
@@ -408,7 +415,7 @@ export class SessionManager {
     if (this.id !== undefined) return { attach: { session: this.id, secret } };
     const { timeoutMs, graceMs } = this.config;
     const { register, watchInstance } = registration ?? {};
-    return { open: { secret, timeoutMs, graceMs, label: this.#label, register }, watchInstance };
+    return { open: { secret, timeoutMs, graceMs, ...this.#owner, register }, watchInstance };
   }
 
   onHandshakeAccepted({ session, timeoutMs, graceMs }: OpenSessionResponse, nowMs: number): void {

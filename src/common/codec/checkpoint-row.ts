@@ -47,6 +47,12 @@ export type {
   QuotaRow,
   RuleRow,
 } from './auxiliary-table-rows.js';
+
+import { DELEGATOR_VERSION } from '../model/access-versions.js';
+import type { Delegator } from '../model/session.js';
+import { addLabelDelegator, omitLabelDelegator } from './agent-label.js';
+import { DELEGATOR } from './delegator.js';
+
 export type { NodeRow, NodeSummary } from './node-row.js';
 
 /** Table ids, stored as the first byte of each key. */
@@ -90,6 +96,7 @@ export interface SessionRow {
   readonly lastSeq: number;
   readonly lastRevision: Revision;
   readonly label: string;
+  readonly delegator?: Delegator | undefined;
   readonly openedTime: number;
   /** Identifies the client that opened the session, for enforcing per-client quotas. */
   readonly quotaKey: string;
@@ -289,7 +296,12 @@ function expectFormat(value: ByteReader): void {
   if (value.u8() !== ROW_FORMAT) value.fail('unknown row format');
 }
 
+function getSessionFormat(row: Omit<SessionRow, 'window'>): number {
+  return omitLabelDelegator(row).delegator === undefined ? ROW_FORMAT : DELEGATOR_VERSION;
+}
+
 function getRowFormat(row: StateRow): number {
+  if (row.table === 'session') return getSessionFormat(row);
   if (row.table === 'formerPrimaries') return FORMER_PRIMARIES_VERSION;
   const extension = 'extension' in row ? row.extension : undefined;
   return extension?.health.checks.some(canRecheck) ? RECHECK_VERSION : ROW_FORMAT;
@@ -297,17 +309,17 @@ function getRowFormat(row: StateRow): number {
 
 function readRow(key: ByteReader, value: ByteReader): StateRow {
   const format = value.u8();
-  const row = readRowFields(key, value);
+  const row = readRowFields(key, value, format);
   return format === getRowFormat(row) ? row : value.fail('unknown row format');
 }
 
-function readRowFields(key: ByteReader, value: ByteReader): StateRow {
+function readRowFields(key: ByteReader, value: ByteReader, format: number): StateRow {
   const table = key.u8();
   switch (table) {
     case NODE_TABLE:
       return readNodeRow(key, value);
     case SESSION_TABLE:
-      return readSessionRow(key, value);
+      return addLabelDelegator(readSessionRow(key, value, format));
     case ORIGIN_TABLE: {
       const member = readMemberId(key);
       const boot = value.varint();
@@ -329,7 +341,8 @@ function readRowFields(key: ByteReader, value: ByteReader): StateRow {
  * hashed into the state digest separately.
  */
 export function writeSessionHeader(row: Omit<SessionRow, 'window'>, writer: ByteWriter): void {
-  writer.u8(ROW_FORMAT);
+  const format = getSessionFormat(row);
+  writer.u8(format);
   writer.raw(row.secretHash);
   writer.varint(row.epoch);
   writer.varint(row.timeoutMs);
@@ -343,6 +356,7 @@ export function writeSessionHeader(row: Omit<SessionRow, 'window'>, writer: Byte
   writer.text(row.namespace);
   writer.text(row.quotaKey);
   writer.texts(row.identities);
+  if (format === DELEGATOR_VERSION) DELEGATOR.write(writer, row.delegator!);
 }
 
 export function writeStoredOutcome(storedOutcome: StoredOutcome, writer: ByteWriter): void {
@@ -352,7 +366,7 @@ export function writeStoredOutcome(storedOutcome: StoredOutcome, writer: ByteWri
   encodeOutcome(storedOutcome.outcome, writer);
 }
 
-function readSessionRow(key: ByteReader, value: ByteReader): SessionRow {
+function readSessionRow(key: ByteReader, value: ByteReader, format: number): SessionRow {
   return {
     table: 'session',
     id: asSessionId(readBigEndian(key)),
@@ -369,6 +383,7 @@ function readSessionRow(key: ByteReader, value: ByteReader): SessionRow {
     namespace: readNamespace(value),
     quotaKey: value.text(TEXT_BYTES_MAX),
     identities: readIdentities(value),
+    ...(format === DELEGATOR_VERSION && { delegator: DELEGATOR.read(value) }),
     window: readWindow(value),
   };
 }

@@ -24,6 +24,7 @@ import {
 import { validateName, validatePath } from '../model/path.js';
 import { readAuditInfo, readIdentities, writeAuditInfo } from './author.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
+import { IDENTITIES_BYTES_MAX, IDENTITIES_MAX } from './limits.js';
 import { readAcl, writeAcl } from './node-operations.js';
 import { formatTooLarge } from './validation-error.js';
 
@@ -174,6 +175,19 @@ export const IDENTITIES: Field<readonly string[]> = {
   write: (writer, value) => writer.texts(value),
   read: readIdentities,
 };
+
+/**
+ * Returns an error message if the identities exceed the count or size that a log entry can hold.
+ */
+export function validateIdentities(identities: readonly string[]): string | undefined {
+  if (identities.length > IDENTITIES_MAX)
+    return `${identities.length} identities, ${IDENTITIES_MAX} is the limit`;
+  for (const identity of identities) {
+    const validationError = validateText('identity', identity);
+    if (validationError !== undefined) return validationError;
+  }
+  return validateText('the list of identities', identities.join(''), IDENTITIES_BYTES_MAX);
+}
 
 /** Creates an enum codec. A value is encoded as its index, so the list is append only. */
 export function oneOf<Value extends string>(...values: readonly Value[]): Field<Value> {

@@ -23,6 +23,7 @@ import {
 } from '../model/namespace.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import * as field from './command-field-codecs.js';
+import { MARKED_DELEGATOR } from './delegator.js';
 import { AGENT_ID, AGENT_REPORT, HOST_NAME } from './host-row.js';
 import {
   CHECK_ID,
@@ -107,6 +108,7 @@ type CommandSchemas = {
 const COMMAND_SCHEMAS: CommandSchemas = {
   openSession: {
     secretHash: field.SECRET_HASH,
+    delegator: MARKED_DELEGATOR,
     timeoutMs: field.TIMEOUT,
     graceMs: field.GRACE,
     label: field.text(SESSION_LABEL_BYTES_MAX),

@@ -17,6 +17,7 @@ import type {
   Create,
   Envelope,
   Guard,
+  OpenSession,
   Origin,
   Transact,
   TransactOperation,
@@ -31,6 +32,7 @@ import {
 } from '../model/limits.js';
 import { validateNamespaceName } from '../model/namespace.js';
 import { validatePath } from '../model/path.js';
+import { addLabelDelegator, omitLabelDelegator } from './agent-label.js';
 import { readIdentities } from './author.js';
 import { ByteReader, ByteWriter, DecodeError } from './byte-buffer.js';
 import {
@@ -38,11 +40,9 @@ import {
   validateAuditInfo,
   validateCount,
   validateSize,
-  validateText,
   validateVersion,
 } from './command-field-codecs.js';
 import { COMMAND_KINDS, readFields, validateFields, writeFields } from './command-schemas.js';
-import { IDENTITIES_BYTES_MAX, IDENTITIES_MAX } from './limits.js';
 import { readOperation, readTransact, writeOperation, writeTransact } from './node-operations.js';
 import { formatTooLarge, toValidationError } from './validation-error.js';
 
@@ -271,6 +271,8 @@ function writeBody(body: CommandBody, writer: ByteWriter): void {
       return writeOperation(body, writer);
     case 'transact':
       return writeTransact(body, writer);
+    case 'openSession':
+      return writeFields(omitLabelDelegator(body), writer);
     default:
       return writeFields(body, writer);
   }
@@ -288,6 +290,8 @@ export function decodeBody(kind: CommandKind, reader: ByteReader): CommandBody {
       return readOperation(kind, reader);
     case 'transact':
       return readTransact(reader);
+    case 'openSession':
+      return addLabelDelegator(readFields(kind, reader) as OpenSession);
     default:
       return readFields(kind, reader);
   }
@@ -298,19 +302,6 @@ export function validateBody(body: CommandBody): RollcallError | undefined {
   const validationError = findBodyError(body);
   if (validationError === undefined) return undefined;
   return toValidationError(validationError);
-}
-
-/**
- * Returns an error message if the identities exceed the count or size that a log entry can hold.
- */
-export function validateIdentities(identities: readonly string[]): string | undefined {
-  if (identities.length > IDENTITIES_MAX)
-    return `${identities.length} identities, ${IDENTITIES_MAX} is the limit`;
-  for (const identity of identities) {
-    const validationError = validateText('identity', identity);
-    if (validationError !== undefined) return validationError;
-  }
-  return validateText('the list of identities', identities.join(''), IDENTITIES_BYTES_MAX);
 }
 
 /** Returns an error message if the command body is invalid and must not be applied. */
@@ -324,6 +315,9 @@ function findBodyError(body: CommandBody): string | undefined {
       return validatePath(body.path) ?? validateVersion(body.version);
     case 'transact':
       return validateTransaction(body);
+    case 'openSession':
+      // Every label within the size limit is valid, whichever delegator it encodes.
+      return validateFields(omitLabelDelegator(body));
     default:
       return validateFields(body);
   }

@@ -47,6 +47,7 @@ export interface Messages {
   CreateNamespaceResponse: cluster.CreateNamespaceResponse;
   CreateRequest: tree.CreateRequest;
   CreateResponse: tree.CreateResponse;
+  Delegator: sessions.Delegator;
   DeleteRequest: tree.DeleteRequest;
   DeleteResponse: tree.DeleteResponse;
   Departure: catalog.Departure;

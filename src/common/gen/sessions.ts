@@ -77,6 +77,26 @@ export interface OpenSessionRequest {
    * succeeds. The session is opened in any case. Send it only after the member's HTTP/2 preface.
    */
   readonly register: RegisterRequest | undefined;
+  /**
+   * Set by an agent that keeps the instances of an expired token registered with its own
+   * credentials. Cluster versions before 15 ignore it.
+   */
+  readonly delegator: Delegator | undefined;
+}
+
+/**
+ * A token on whose behalf a session registers instances. It grants nothing: the session can keep an
+ * instance only while both its own identities and this token may register it. The token's expiry
+ * is ignored.
+ */
+export interface Delegator {
+  /**
+   * `token:NAME`, or the `group:` identities of a JWT and then its `jwt:` identity. At least one,
+   * and at most 256 with 16 KiB in total.
+   */
+  readonly identities: readonly string[];
+  /** A revision at which the token was valid. */
+  readonly revision: number;
 }
 
 export interface OpenSessionResponse {

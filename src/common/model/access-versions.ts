@@ -11,3 +11,6 @@ export const OUTLASTS_EXPIRY_VERSION = 14;
 
 /** The cluster version from which the role bindings of an issuer are removed with it. */
 export const ISSUER_BINDINGS_VERSION = 14;
+
+/** The cluster version from which a session can have a delegator that its label does not encode. */
+export const DELEGATOR_VERSION = 15;

@@ -14,6 +14,7 @@ import type { ExtensionSpec, HealthSpec } from './instance-extension.js';
 import type { LockSessionCommand, SetKey } from './key-locks.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
 import type { RegionCommand } from './regions.js';
+import type { Delegator } from './session.js';
 import type { SetStorageCapacity, SetStorageQuota } from './storage-quota.js';
 
 /** An expected version that matches every node version. */
@@ -536,6 +537,7 @@ export interface OpenSession {
   readonly graceMs: number;
   /** A human-readable description supplied by the client. */
   readonly label: string;
+  readonly delegator?: Delegator | undefined;
   /** A registration to apply as the session's first write; see `applyFirstRegistration`. */
   readonly registration?: FirstRegistration | undefined;
 }

@@ -1,6 +1,5 @@
 /** Session details as reported to operators. */
 import type { MemberId, Revision, SessionId } from './id-types.js';
-import { SESSION_LABEL_BYTES_MAX } from './limits.js';
 
 export interface SessionInfo {
   readonly id: SessionId;
@@ -46,48 +45,17 @@ export interface TtlSession extends Pick<SessionInfo, 'id' | 'timeoutMs' | 'last
   readonly identities: readonly string[];
 }
 
-// The default label of a program named `agent` is "agent pid 1 on HOST".
-const AGENT_LABEL = /^agent (\S+)(?: for((?: (?:token|jwt|group):[^ \n]+)+) as of (\d+))?$/;
-
 /**
  * The expired token for which an agent keeps instances registered with its own credentials. The
- * session's label declares it. It grants nothing, so members need not verify it: they only remove
- * the instances when that token is revoked too.
+ * agent declares it when it opens the session. It grants nothing, so members need not verify it:
+ * they only remove the instances when that token is revoked too.
  */
 export interface Delegator {
   /**
-   * The name of an API token, or the groups of a JWT and then its subject. The group that grants the
-   * registration is the last group, so that a shortened label keeps it.
+   * The name of an API token, or the groups of a JWT and then its subject. The group that grants
+   * the registration is the last group, because cluster version 14 may drop the first ones.
    */
   readonly identities: readonly string[];
   /** A revision at which the token was valid. */
   readonly revision: number;
-}
-
-/**
- * Returns the label of the sessions of a host's agent. It omits the first groups if they do not fit,
- * which can only make the members remove an instance.
- */
-export function formatAgentLabel(host: string, delegator?: Delegator): string {
-  if (delegator === undefined) return `agent ${host}`;
-  const names = delegator.identities.map((it) => it.replace(/[ %]/g, encodeURIComponent));
-  const format = () => `agent ${host} for ${names.join(' ')} as of ${delegator.revision}`;
-  const encoder = new TextEncoder();
-  while (names.length > 1 && encoder.encode(format()).length > SESSION_LABEL_BYTES_MAX)
-    names.shift();
-  return format();
-}
-
-/** Returns the host of an agent's session, or undefined for any other label. */
-export function parseAgentLabel(label: string): string | undefined {
-  return AGENT_LABEL.exec(label)?.[1];
-}
-
-export function parseDelegator(label: string): Delegator | undefined {
-  const [, , names, revision] = AGENT_LABEL.exec(label) ?? [];
-  const identities = names
-    ?.slice(1)
-    .split(' ')
-    .map((name) => name.replace(/%2[05]/g, decodeURIComponent));
-  return identities && { identities, revision: Number(revision) };
 }

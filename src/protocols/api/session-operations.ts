@@ -64,14 +64,18 @@ const openSessionOperation: Operation<wire.OpenSessionRequest, wire.OpenSessionR
     const secretHash = hashSecret(message.secret);
     if (secretHash instanceof RollcallError) return secretHash;
     const requestedTimeoutMs = message.timeoutMs || SESSION_TIMEOUT_MS_DEFAULT;
-    const { graceMs } = message;
+    const { graceMs, delegator } = message;
     const label = message.label || caller.address;
-    const timeouts = { timeoutMs: requestedTimeoutMs, graceMs };
-    const validationError = validateBody({ kind: 'openSession', secretHash, ...timeouts, label });
+    const fields = { secretHash, graceMs, label, delegator };
+    const validationError = validateBody({
+      kind: 'openSession',
+      ...fields,
+      timeoutMs: requestedTimeoutMs,
+    });
     if (validationError !== undefined) return validationError;
     const parsed = message.register && parseFirstRegistration(message.register, caller);
     const registration = parsed && caller.fence && { fence: caller.fence, body: parsed.body };
-    const session = { secretHash, requestedTimeoutMs, graceMs, label, registration };
+    const session = { ...fields, requestedTimeoutMs, registration };
     return { type: 'openSession', id, timeoutMs, ...session, responseContext: parsed };
   },
   toResponse: (delivery, parsed: ParsedRegistration) => {

@@ -4,8 +4,7 @@
  * decide whether it grants anything.
  */
 import { createHash } from 'node:crypto';
-import { validateIdentities } from '../../common/codec/command.js';
-import { CONTROL_CHARACTER } from '../../common/codec/command-field-codecs.js';
+import { CONTROL_CHARACTER, validateIdentities } from '../../common/codec/command-field-codecs.js';
 import { LruCache } from '../../common/lib/collections/lru-cache.js';
 import { AUTH_FAILURES_TRACKED_MAX } from '../../common/model/limits.js';
 import { AuthFailureBackoff } from '../../common/security/auth/failure-backoff.js';

@@ -42,6 +42,7 @@ import type { Omission, OmissionBatch } from '../../common/model/omission.js';
 import type { ForwardedRequest, MemberStatus } from '../../common/model/peer-messages.js';
 import type { RegionReader } from '../../common/model/regions.js';
 import type { ServiceHistory } from '../../common/model/service-history.js';
+import type { Delegator } from '../../common/model/session.js';
 import type {
   SubscriberProtocol,
   SubscriberStatus,
@@ -388,6 +389,7 @@ export interface OpenSessionRequest extends RequestBase {
   readonly graceMs: number;
   /** Human-readable description that the client gives itself. */
   readonly label: string;
+  readonly delegator?: Delegator | undefined;
   /** A validated registration to apply as the session's first write, if that is possible. */
   readonly registration?: FirstRegistration | undefined;
   /** See `WriteRequest`. */

@@ -16,7 +16,8 @@ import { assert } from '../../common/lib/assert.js';
 import { Fifo } from '../../common/lib/collections/queue.js';
 import type { Outcome } from '../../common/model/command-outcome.js';
 import type { MemberId, Revision, SessionId } from '../../common/model/id-types.js';
-import { SESSION_WINDOW_SEQS_MAX } from '../../common/model/limits.js';
+import { SESSION_LABEL_BYTES_MAX, SESSION_WINDOW_SEQS_MAX } from '../../common/model/limits.js';
+import type { Delegator } from '../../common/model/session.js';
 import { PlainRow, type RowHasher } from './dirty-tracking.js';
 import { SESSION_WINDOW_BYTES_MAX } from './limits.js';
 import type { NodeRecord } from './node-table.js';
@@ -76,6 +77,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
   timeoutMs: number;
   graceMs: number;
   readonly label: string;
+  readonly delegator: Delegator | undefined;
   readonly openedTime: number;
   readonly rowKey: string;
   epoch: number;
@@ -116,6 +118,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
     this.timeoutMs = fields.timeoutMs;
     this.graceMs = fields.graceMs;
     this.label = fields.label;
+    this.delegator = fields.delegator;
     this.openedTime = fields.openedTime;
     this.rowKey = `s${fields.id}`;
     this.epoch = fields.epoch;
@@ -164,7 +167,9 @@ export class SessionRecord extends PlainRow implements SessionFields {
   measure(): number {
     if (this.placeholderKind !== undefined) return 0;
     if (this.isLockSession) return OVERHEAD_BYTES.lockSession;
-    return this.identities.reduce((bytes, { length }) => bytes + length, OVERHEAD_BYTES.session);
+    // The overhead covers as much of a delegator as cluster version 14 can store.
+    const delegatorBytes = sumLengths(this.delegator?.identities ?? []) - SESSION_LABEL_BYTES_MAX;
+    return OVERHEAD_BYTES.session + sumLengths(this.identities) + Math.max(0, delegatorBytes);
   }
 
   get isFull(): boolean {
@@ -201,11 +206,11 @@ export class SessionRecord extends PlainRow implements SessionFields {
 
   asRow(): SessionRow {
     const { id, secretHash, timeoutMs, graceMs, epoch, detached, lastSeq, lastRevision } = this;
-    const { label, openedTime, member, namespace, quotaKey, identities } = this;
+    const { label, openedTime, member, namespace, quotaKey, identities, delegator } = this;
     const header = { id, secretHash, timeoutMs, graceMs, epoch, detached, lastSeq, lastRevision };
     const window = [...this.#window];
     const origin = { label, openedTime, member, namespace, quotaKey, identities };
-    return { table: 'session', ...header, ...origin, window };
+    return { table: 'session', ...header, ...origin, ...(delegator && { delegator }), window };
   }
 
   /**
@@ -312,6 +317,10 @@ export class SessionTable {
   #count({ isLockSession, quotaKey }: SessionRecord, delta: number): void {
     (isLockSession ? this.lockCountByQuotaKey : this.countByQuotaKey).add(quotaKey, delta);
   }
+}
+
+function sumLengths(identities: readonly string[]): number {
+  return identities.reduce((sum, { length }) => sum + length, 0);
 }
 
 function secretKey(secretHash: Uint8Array): string {

@@ -2,7 +2,7 @@
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { formatAgentLabel } from '../../../src/common/model/session.js';
+import { formatAgentLabel } from '../../../src/common/codec/agent-label.js';
 import { announceHost } from '../../support/agent/announce-host.js';
 import { connect } from '../../support/client/connect.js';
 import {

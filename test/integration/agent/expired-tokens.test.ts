@@ -1,6 +1,9 @@
 /** Tests that an instance of the agent's Consul API outlasts its token, but not a revocation. */
 import { expect, onTestFinished, test } from 'vitest';
-import { OUTLASTS_EXPIRY_VERSION } from '../../../src/common/model/access-versions.js';
+import {
+  DELEGATOR_VERSION,
+  OUTLASTS_EXPIRY_VERSION,
+} from '../../../src/common/model/access-versions.js';
 import { JWT_LEEWAY_MS } from '../../../src/common/security/limits.js';
 import { apiService, HOUR_MS, TestRegistry, ttlCheck } from '../../support/agent/registry.js';
 import { errorWith } from '../../support/assertions/errors.js';
@@ -18,6 +21,7 @@ const CHECK = { ...ttlCheck('alive'), status: 'passing' } as const;
 const poll = <T>(read: () => T) => expect.poll(read, { timeout: WAIT_TIMEOUT_MS, interval: 10 });
 
 const GROUP = 'group:corp:web team 100%';
+const FIRST_GROUP = 'group:corp:other-0';
 
 type Access = ReturnType<typeof connect>['admin']['access'];
 
@@ -185,6 +189,33 @@ test.each<[string, typeof createJwt, (context: Context) => Promise<unknown>]>([
   await revoke(context);
   await poll(context.read).toEqual([]);
   await poll(() => context.agent.list()).toEqual([]);
+});
+
+test.each([
+  ['an agent of 0.2.0', DELEGATOR_VERSION - 1, false],
+  ['an agent of 0.2.0', DELEGATOR_VERSION, false],
+  ['this agent', DELEGATOR_VERSION - 1, true],
+])('a revocation removes the instance of %s at cluster version %i', async (_, version, sends) => {
+  const tuning = { maxSupportedVersion: version };
+  const context = await setUp({ createToken: createJwt, tuning });
+  context.agent.sendsDelegator = sends;
+  await context.expireAndMove();
+  // The label omits this group, so only the field could keep the instance.
+  await context.access.setRoles(FIRST_GROUP, JOB.roles);
+  await context.access.remove('holder', GROUP, FORCE);
+  await poll(context.read).toEqual([]);
+  await poll(() => context.agent.list()).toEqual([]);
+});
+
+test('the instance stays while a group that does not fit the label may register it', async () => {
+  const { access, read, expireAndMove } = await setUp({ createToken: createJwt });
+  await expireAndMove();
+  await access.setRoles(FIRST_GROUP, JOB.roles);
+  // Without confirmation, this fails if it would deregister an instance.
+  await access.remove('holder', GROUP);
+  expect(await read()).toMatchObject([{ state: 'UP' }]);
+  await access.remove('holder', FIRST_GROUP, FORCE);
+  await poll(read).toEqual([]);
 });
 
 test('the instance does not return if its expired token was removed while the agent was stopped', async () => {

@@ -1,7 +1,11 @@
 /** An agent's registry for tests, with a data directory that outlasts its restarts. */
 import { Registry as MetricsRegistry } from 'prom-client';
 import { onTestFinished } from 'vitest';
-import type { AgentContext, AgentSettings } from '../../../src/agent/context.js';
+import type {
+  AgentClientOptions,
+  AgentContext,
+  AgentSettings,
+} from '../../../src/agent/context.js';
 import { type Registry, startRegistry } from '../../../src/agent/registry/registry.js';
 import type {
   LocalCheck,
@@ -56,6 +60,8 @@ export class TestRegistry {
   readonly logs: Record<string, unknown>[] = [];
   /** Replaces the cluster's endpoints for the clients of a token. */
   readonly endpointsByToken = new Map<ClientOptions['token'], readonly string[]>();
+  /** If false, only the label names a delegator, as with an agent of 0.2.0. */
+  sendsDelegator = true;
   metrics = new MetricsRegistry();
   registry!: Registry;
   context!: AgentContext;
@@ -107,10 +113,11 @@ export class TestRegistry {
 
   #createContext(settings: Partial<AgentSettings>): AgentContext {
     const log = (fields: object, message: string) => void this.logs.push({ ...fields, message });
-    const open = (options: ClientOptions) => {
+    const open = ({ delegator, ...options }: AgentClientOptions) => {
       const token = options.token ?? this.#clientOptions.token;
       const endpoints = this.endpointsByToken.get(token) ?? this.#endpoints;
-      return connect(endpoints, { ...this.#clientOptions, ...options, token });
+      const mode = { delegator: this.sendsDelegator ? delegator : undefined };
+      return connect(endpoints, { ...this.#clientOptions, ...options, token }, mode);
     };
     this.metrics = new MetricsRegistry();
     return {

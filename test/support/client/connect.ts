@@ -12,6 +12,11 @@ import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 export function connect(
   endpoints: string | readonly string[],
   options: ClientOptions = {},
+  mode: Parameters<typeof connectInternal>[2] = {},
 ): InternalClient {
-  return connectInternal(endpoints, { timeoutMs: WAIT_TIMEOUT_MS, inspectOnly: true, ...options });
+  return connectInternal(
+    endpoints,
+    { timeoutMs: WAIT_TIMEOUT_MS, inspectOnly: true, ...options },
+    mode,
+  );
 }

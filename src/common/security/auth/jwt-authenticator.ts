@@ -7,8 +7,11 @@
 import { createHash } from 'node:crypto';
 import type { JWK, JWTPayload, JWTVerifyGetKey } from 'jose';
 import { CLIENT_BYTES } from '../../admission/client-memory.js';
-import { validateIdentities } from '../../codec/command.js';
-import { CONTROL_CHARACTER, validateText } from '../../codec/command-field-codecs.js';
+import {
+  CONTROL_CHARACTER,
+  validateIdentities,
+  validateText,
+} from '../../codec/command-field-codecs.js';
 import { LruCache } from '../../lib/collections/lru-cache.js';
 import { getMemoryBudgets } from '../../lib/memory/process-memory.js';
 import type { IssuerRule, TokenIdentity } from '../../model/access.js';

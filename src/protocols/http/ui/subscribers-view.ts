@@ -4,11 +4,11 @@
  * that its label names.
  */
 
+import { parseAgentLabel } from '../../../common/codec/agent-label.js';
 import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
 import { NO_SESSION } from '../../../common/model/id-types.js';
 import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
 import type { SessionInfo } from '../../../common/model/session.js';
-import { parseAgentLabel } from '../../../common/model/session.js';
 import {
   type CallerRate,
   SUBSCRIBER_SERVICES_MAX,

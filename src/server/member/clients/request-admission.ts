@@ -8,9 +8,9 @@
 import { type ClientMemory, GUARANTEED } from '../../../common/admission/client-memory.js';
 import { type ResourceUsage, withinFairShare } from '../../../common/admission/fair-share.js';
 import { encodeBody, hashBody } from '../../../common/codec/command.js';
+import { downgradeBody } from '../../../common/codec/command-downgrade.js';
 import { validateText } from '../../../common/codec/command-field-codecs.js';
 import { instancePath } from '../../../common/codec/instance.js';
-import { downgradeBody } from '../../../common/codec/version-13.js';
 import { unreachable } from '../../../common/lib/assert.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import { minVersionForCommand } from '../../../common/model/cluster-version.js';
@@ -241,11 +241,11 @@ export class RequestAdmission {
   }
 
   #openSession(connection: ClientConnection, request: OpenSessionRequest): void {
-    const { secretHash, graceMs, label } = request;
+    const { secretHash, graceMs, label, delegator } = request;
     const limitError = this.#checkSessionLimit(connection.binding, secretHash);
     if (limitError !== undefined) return connection.reject(request.id, limitError);
     const timeoutMs = request.requestedTimeoutMs;
-    const body = { kind: 'openSession', secretHash, timeoutMs, graceMs, label } as const;
+    const body = { kind: 'openSession', secretHash, timeoutMs, graceMs, label, delegator } as const;
     const { registration } = request;
     // A large write needs the authorization precheck. Without a leader, the client may well give
     // up before the registration is applied.

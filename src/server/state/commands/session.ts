@@ -48,6 +48,7 @@ export function applyOpen(body: OpenSession, context: ApplyContext): Outcome {
     lastSeq: 0,
     lastRevision: context.revision,
     label: body.label,
+    delegator: body.delegator,
     openedTime: context.time,
     member: context.envelope.origin.member,
     namespace: context.envelope.namespace ?? '',

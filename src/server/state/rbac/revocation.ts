@@ -13,7 +13,7 @@ import {
   toNamespaceRoot,
 } from '../../../common/model/namespace.js';
 import { lastPathSegment, ROOT } from '../../../common/model/path.js';
-import { isTtlSessionName, parseDelegator } from '../../../common/model/session.js';
+import { isTtlSessionName } from '../../../common/model/session.js';
 import { resolveRule, resolveRuleRemoval } from '../commands/rbac-rules.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
 import type { SessionRecord } from '../sessions.js';
@@ -68,12 +68,11 @@ export function findRevokedResources(
 
 /** Returns the identity of a session's delegator, if that may no longer keep the instance. */
 export function findRevokedDelegator(
-  { label }: SessionRecord,
+  { delegator }: SessionRecord,
   path: string,
   { rbac, version }: Pick<TreeState, 'rbac' | 'version'>,
 ): string | undefined {
   if (rbac.mode !== 'enforce' || version.current < OUTLASTS_EXPIRY_VERSION) return undefined;
-  const delegator = parseDelegator(label);
   if (delegator === undefined) return undefined;
   const { identities } = delegator;
   const isValid = !hasInvalidToken(delegator, rbac, BEFORE_ANY_EXPIRY);

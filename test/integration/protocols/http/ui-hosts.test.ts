@@ -1,8 +1,8 @@
 /** Tests the web UI's views of hosts and subscribers, and the data of its instance table. */
 import { randomBytes } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
+import { formatAgentLabel } from '../../../../src/common/codec/agent-label.js';
 import { InstanceState } from '../../../../src/common/gen/index.js';
-import { formatAgentLabel } from '../../../../src/common/model/session.js';
 import type { Views } from '../../../../src/common/model/ui-views.js';
 import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { announceHost } from '../../../support/agent/announce-host.js';

@@ -5,15 +5,14 @@ import { getClusterInfo } from '../../../../src/agent/apis/cluster-info.js';
 import { createAgentRoutes } from '../../../../src/agent/apis/consul-agent-routes.js';
 import { AgentRegions } from '../../../../src/agent/catalog/agent-regions.js';
 import { parseYamlFile } from '../../../../src/agent/config/yaml-format.js';
-import type { AgentContext, FixedPort } from '../../../../src/agent/context.js';
+import type { AgentClientOptions, AgentContext, FixedPort } from '../../../../src/agent/context.js';
 import { Call, type CallHandler } from '../../../../src/agent/proxy/call.js';
 import { FixedPorts, type PortListener } from '../../../../src/agent/proxy/fixed-ports.js';
 import type { ProxyRuntime } from '../../../../src/agent/proxy/runtime.js';
 import { type Registry, startRegistry } from '../../../../src/agent/registry/registry.js';
 import type { FileSystem, RegistryDeps } from '../../../../src/agent/registry/registry-deps.js';
-import type { ClientOptions } from '../../../../src/client/index.js';
+import { formatAgentLabel } from '../../../../src/common/codec/agent-label.js';
 import type { Probe } from '../../../../src/common/model/health-check.js';
-import { formatAgentLabel } from '../../../../src/common/model/session.js';
 import type { Host } from '../truth/servers.js';
 import { AGENT_TIMEOUT_MS } from '../truth/timing.js';
 import type { Truth } from '../truth/truth.js';
@@ -134,7 +133,7 @@ export class SimAgent {
 
 function createContext({ host, program, getToken }: SimAgentDeps): AgentContext {
   const label = formatAgentLabel(host.agentName!);
-  const connect = ({ token, ...options }: ClientOptions) =>
+  const connect = ({ token, ...options }: AgentClientOptions) =>
     program.connect(typeof token === 'string' ? () => token : getToken, { label, ...options });
   return {
     settings: {

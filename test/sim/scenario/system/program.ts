@@ -1,4 +1,6 @@
 /** A process on a simulated host, with its clock and its connections to the members. */
+
+import type { AgentClientOptions } from '../../../../src/agent/context.js';
 import type { InternalClient } from '../../../../src/client/api/internal.js';
 import { RollcallClient } from '../../../../src/client/client.js';
 import { Endpoints } from '../../../../src/client/core/endpoints.js';
@@ -68,7 +70,7 @@ export class Program {
   }
 
   /** Creates a client of the production SDK. */
-  connect(getToken: GetToken, options: ClientOptions = {}): InternalClient {
+  connect(getToken: GetToken, { delegator, ...options }: AgentClientOptions = {}): InternalClient {
     const { time, random, logger } = this;
     const config = resolveClientConfig({ label: this.#name, logger, ...options } as ClientOptions);
     const deps = {
@@ -77,6 +79,7 @@ export class Program {
       entropy: (count: number) =>
         Buffer.from(Array.from({ length: count }, () => random.below(256))),
       machine: NO_NETWORK_INTERFACES,
+      delegator,
     };
     return new RollcallClient({ ...deps, time, random, checkTimers: time }, config);
   }

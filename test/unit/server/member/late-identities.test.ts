@@ -3,7 +3,7 @@
  * and to open watches.
  */
 import { describe, expect, it } from 'vitest';
-import { validateIdentities } from '../../../../src/common/codec/command.js';
+import { validateIdentities } from '../../../../src/common/codec/command-field-codecs.js';
 import { IDENTITIES_BYTES_MAX, IDENTITIES_MAX } from '../../../../src/common/codec/limits.js';
 import { TEXT_BYTES_MAX } from '../../../../src/common/model/limits.js';
 import { mentioning } from '../../../support/assertions/errors.js';

@@ -1,7 +1,7 @@
 /** Tests that a drain or undrain with `overrideRevision` changes only what its sender has seen. */
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../../src/common/codec/command.js';
-import { downgradeBody } from '../../../../src/common/codec/version-13.js';
+import { downgradeBody } from '../../../../src/common/codec/command-downgrade.js';
 import {
   drainHost,
   HostDriver,

@@ -2,9 +2,9 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../../src/common/codec/command.js';
+import { downgradeBody } from '../../../../src/common/codec/command-downgrade.js';
 import { decodeInstance, encodeInstance } from '../../../../src/common/codec/instance.js';
 import { encodeSettings } from '../../../../src/common/codec/service-settings.js';
-import { downgradeBody } from '../../../../src/common/codec/version-13.js';
 import type { CommandBody } from '../../../../src/common/model/command.js';
 import type { CheckSpec, CheckStatus } from '../../../../src/common/model/health-check.js';
 import { spec } from '../../../support/builders/instance.js';

@@ -48,6 +48,7 @@ import {
 } from '../../../../support/state/driver.js';
 import { acquire, openLockSession } from '../../../../support/state/key-locks.js';
 import { createRandom, makeBatchFromEntries } from '../../../../support/storage/wal-support.js';
+import { DELEGATOR_BODIES, DELEGATOR_ROWS } from './delegator-examples.js';
 import { OPERATOR_BODIES, OPERATOR_ROWS } from './operator-examples.js';
 import { RECHECK_BODIES, RECHECK_ROWS } from './recheck-examples.js';
 import { REGION_BODIES, REGION_ROWS } from './region-examples.js';
@@ -225,6 +226,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     identities: ['ip:10.0.0.7', 'token:web'],
     window: [],
   },
+  ...DELEGATOR_ROWS,
   'an override': {
     table: 'override',
     service: 'web',
@@ -667,6 +669,7 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   },
   ...RECHECK_BODIES,
   ...OPERATOR_BODIES,
+  ...DELEGATOR_BODIES,
   'the removal of a check': { kind: 'removeCheck', ...REGISTRATION, checkId: 'db' },
   'the result of a check': {
     kind: 'reportCheck',

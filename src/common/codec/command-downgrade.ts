@@ -1,8 +1,9 @@
 /**
- * Rewrites commands for a cluster at version 13, whose members may be unable to decode a check's
- * `recheckRevision` or a command's `overrideRevision`. Clients send those fields without knowing the
- * cluster's version.
+ * Rewrites commands for a cluster at an older version, whose members may be unable to decode a
+ * newer field. Clients send those fields without knowing the cluster's version.
  */
+
+import { DELEGATOR_VERSION } from '../model/access-versions.js';
 import { RECHECK_VERSION } from '../model/cluster-version.js';
 import type { CommandBody, CommandKind } from '../model/command.js';
 import type { CheckSpec } from '../model/health-check.js';
@@ -21,8 +22,20 @@ const OVERRIDE_KINDS: ReadonlySet<CommandKind> = new Set(['setOverride', 'undrai
 
 /** Returns a valid encoded body without the fields that the cluster version does not have. */
 export function downgradeBody(kind: CommandKind, body: Uint8Array, version: number): Uint8Array {
-  if (version >= RECHECK_VERSION || !(REPORTING_KINDS.has(kind) || OVERRIDE_KINDS.has(kind)))
-    return body;
+  if (version >= DELEGATOR_VERSION) return body;
+  const version14Body = kind === 'openSession' ? toVersion14(body) : body;
+  return version >= RECHECK_VERSION ? version14Body : toVersion13(kind, version14Body);
+}
+
+/** Removes the delegator of a new session, which then has the one that its label encodes. */
+function toVersion14(body: Uint8Array): Uint8Array {
+  const decoded = decodeBody('openSession', new ByteReader(body));
+  return 'delegator' in decoded ? encodeBody({ ...decoded, delegator: undefined }) : body;
+}
+
+/** Removes a check's `recheckRevision` and a command's `overrideRevision`. */
+function toVersion13(kind: CommandKind, body: Uint8Array): Uint8Array {
+  if (!REPORTING_KINDS.has(kind) && !OVERRIDE_KINDS.has(kind)) return body;
   const decoded = decodeBody(kind, new ByteReader(body));
   const downgraded =
     'overrideRevision' in decoded
