@@ -30,8 +30,7 @@ export function toViewKey(service: string, region: string | undefined): string {
 
 export function leaseDiscovery(client: Client, service: string, region?: string): DiscoveryLease {
   const key = toViewKey(service, region);
-  const entries = entriesByClient.get(client) ?? new Map<string, Entry>();
-  entriesByClient.set(client, entries);
+  const entries = entriesByClient.getOrInsertComputed(client, () => new Map<string, Entry>());
   const existing = entries.get(key);
   const isOpen = existing !== undefined && existing.discovery.state !== 'CLOSED';
   // The Consul API and DNS need the protocol data, and may lease a view that the proxy has opened.

@@ -160,10 +160,5 @@ export function getSendBudget(
   connection: object,
   memberBudget = new SharedBudget(MAX_MEMORY_BUDGETS.sendBuffers),
 ): SendBudget {
-  let budget = budgets.get(connection);
-  if (budget === undefined) {
-    budget = new SendBudget(memberBudget);
-    budgets.set(connection, budget);
-  }
-  return budget;
+  return budgets.getOrInsertComputed(connection, () => new SendBudget(memberBudget));
 }

@@ -37,11 +37,10 @@ export class SlowClientMonitor {
 
   /** Records that a write to the connection was buffered instead of sent immediately. */
   track(socket: MonitoredConnection): void {
-    const state = this.#pending.get(socket) ?? {
+    const state = this.#pending.getOrInsertComputed(socket, () => ({
       bytes: 0,
       lastBytesWritten: Number.NEGATIVE_INFINITY,
-    };
-    this.#pending.set(socket, state);
+    }));
     this.#memberBudget.add(undefined, socket.writableLength - state.bytes);
     state.bytes = socket.writableLength;
     this.#scheduleCheck();

@@ -218,12 +218,12 @@ export class MemoryNetwork {
 
   #getChannel(from: MemberId, to: MemberId): DirectedChannel {
     const key = `${from}>${to}`;
-    let channel = this.#channels.get(key);
-    if (channel === undefined) {
-      channel = { cut: false, cutCount: 0, clogged: false, queue: [] };
-      this.#channels.set(key, channel);
-    }
-    return channel;
+    return this.#channels.getOrInsertComputed(key, () => ({
+      cut: false,
+      cutCount: 0,
+      clogged: false,
+      queue: [],
+    }));
   }
 }
 

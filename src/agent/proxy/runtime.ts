@@ -41,9 +41,7 @@ const runtimes = new WeakMap<AgentContext, ProxyRuntime>();
 
 /** Returns the agent's runtime, so that all its listeners use one load balancer per service. */
 export function getRuntime(context: AgentContext): ProxyRuntime {
-  const runtime = runtimes.get(context) ?? createRuntime(context);
-  runtimes.set(context, runtime);
-  return runtime;
+  return runtimes.getOrInsertComputed(context, () => createRuntime(context));
 }
 
 function createRuntime(context: AgentContext): ProxyRuntime {

@@ -67,8 +67,7 @@ export class Service {
     const cachedPool = this.#poolByInstance.get(instance);
     if (cachedPool !== undefined && !cachedPool.isRetired) return cachedPool;
     const key = getKey(instance);
-    const pool = this.#pools.get(key) ?? new SocketPool(instance, this.#time);
-    this.#pools.set(key, pool);
+    const pool = this.#pools.getOrInsertComputed(key, () => new SocketPool(instance, this.#time));
     this.#poolByInstance.set(instance, pool);
     return pool;
   }

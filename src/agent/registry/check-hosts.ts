@@ -59,8 +59,7 @@ export class CheckHosts {
   }
 
   async #getSetting(service: string): Promise<Setting> {
-    const setting = this.#settings.get(service) ?? { refreshAtMs: 0 };
-    this.#settings.set(service, setting);
+    const setting = this.#settings.getOrInsertComputed(service, () => ({ refreshAtMs: 0 }));
     if (this.#context.time.nowMs() >= setting.refreshAtMs)
       setting.pendingRead ??= this.#read(service, setting).finally(() => {
         setting.pendingRead = undefined;

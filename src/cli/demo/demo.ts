@@ -367,11 +367,7 @@ export class DemoCaller {
   }
 
   #getCounts(id: string): RequestCounts {
-    const existingCounts = this.countsById.get(id);
-    if (existingCounts !== undefined) return existingCounts;
-    const counts = { ok: 0, failed: 0, perSecond: 0 };
-    this.countsById.set(id, counts);
-    return counts;
+    return this.countsById.getOrInsertComputed(id, () => ({ ok: 0, failed: 0, perSecond: 0 }));
   }
 }
 

@@ -159,18 +159,13 @@ export class RingBuilder {
   }
 
   #getOrCreateOwner({ instance: { id }, load }: WeightedEndpoint): RingOwner {
-    let owner = this.#owners.get(load);
-    if (owner === undefined) {
-      owner = {
-        hash: hash32(id),
-        tieBreaker: hash32(id, SECOND_SEED),
-        points: 0,
-        index: 0,
-        generation: -1,
-      };
-      this.#owners.set(load, owner);
-    }
-    return owner;
+    return this.#owners.getOrInsertComputed(load, () => ({
+      hash: hash32(id),
+      tieBreaker: hash32(id, SECOND_SEED),
+      points: 0,
+      index: 0,
+      generation: -1,
+    }));
   }
 }
 

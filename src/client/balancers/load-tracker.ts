@@ -63,12 +63,7 @@ export class LoadTracker {
   }
 
   getOrCreate(id: string): Load {
-    let load = this.#byId.get(id);
-    if (load === undefined) {
-      load = new Load();
-      this.#byId.set(id, load);
-    }
-    return load;
+    return this.#byId.getOrInsertComputed(id, () => new Load());
   }
 
   resetCallStats(): void {

@@ -123,12 +123,7 @@ class PickHistory {
   #picksSinceForced = 0;
 
   getLastPick({ load }: WeightedEndpoint): LastPick {
-    let lastPick = this.#byLoad.get(load);
-    if (lastPick === undefined) {
-      lastPick = { atMs: Number.NEGATIVE_INFINITY };
-      this.#byLoad.set(load, lastPick);
-    }
-    return lastPick;
+    return this.#byLoad.getOrInsertComputed(load, () => ({ atMs: Number.NEGATIVE_INFINITY }));
   }
 
   shouldForcePick(loser: WeightedEndpoint, lastPick: LastPick, nowMs: number): boolean {

@@ -582,11 +582,7 @@ type ErrorFactory = (outcome: FailureOutcome) => RollcallError;
  */
 function memoizeByOutcome(errorFactory: ErrorFactory): ErrorFactory {
   const cache = new Map<FailureOutcome, RollcallError>();
-  return (outcome) => {
-    const error = cache.get(outcome) ?? errorFactory(outcome);
-    cache.set(outcome, error);
-    return error;
-  };
+  return (outcome) => cache.getOrInsertComputed(outcome, errorFactory);
 }
 
 /**
@@ -646,12 +642,10 @@ export class DeadlineQueue<T extends DeadlineEntry> {
   }
 
   #getOrCreateList(timeoutMs: number): DeadlineList {
-    let list = this.#lists.get(timeoutMs);
-    if (list === undefined) {
-      list = { first: undefined, last: undefined };
-      this.#lists.set(timeoutMs, list);
-    }
-    return list;
+    return this.#lists.getOrInsertComputed(timeoutMs, () => ({
+      first: undefined,
+      last: undefined,
+    }));
   }
 }
 

@@ -402,16 +402,14 @@ export class LoadBalancer {
     }
     const keyParts = [role, Object.entries(tags ?? {}).sort(), [...excludedIds].sort(), isNew];
     const key = JSON.stringify(keyParts);
-    const cachedPickerSet = this.#pickerSets.get(key);
-    if (cachedPickerSet !== undefined) return cachedPickerSet;
-    const pickerSet = this.#buildPickerSet(key, {
-      role,
-      filter: tags && { tags },
-      isNew,
-      excludedIds: new Set(excludedIds),
-    });
-    this.#pickerSets.set(key, pickerSet);
-    return pickerSet;
+    return this.#pickerSets.getOrInsertComputed(key, () =>
+      this.#buildPickerSet(key, {
+        role,
+        filter: tags && { tags },
+        isNew,
+        excludedIds: new Set(excludedIds),
+      }),
+    );
   }
 
   #buildDefaultPickerSet(isNew: boolean): PickerSet {
@@ -431,8 +429,7 @@ export class LoadBalancer {
   }
 
   #buildPickerSet(key: string, criteria: PickCriteria): PickerSet {
-    const policy = this.#policies.get(key) ?? this.#createPolicy();
-    this.#policies.set(key, policy);
+    const policy = this.#policies.getOrInsertComputed(key, () => this.#createPolicy());
     const { endpoints, isPanic, tier, fallbacks, healthy, inUse } =
       this.#selectCandidates(criteria);
     const picker = policy.createPicker(endpoints);

@@ -101,12 +101,11 @@ export class RequestObserver {
   /** Calls `fn`, and observes the requests of its async context until `end` is called. */
   observe<T>(fn: () => T): T {
     if (!isSubscribed) subscribeToRequests();
-    const server = attemptsByServer.get(this.#serverKey) ?? {
+    const server = attemptsByServer.getOrInsertComputed(this.#serverKey, () => ({
       count: 0,
       withoutRequest: new Set(),
       ambiguousSends: 0,
-    };
-    attemptsByServer.set(this.#serverKey, server);
+    }));
     server.count++;
     server.withoutRequest.add(this);
     this.#server = server;

@@ -47,15 +47,13 @@ export class InstanceRecords {
    * the instance is UP, because the load balancer has just picked it.
    */
   getOrCreate(id: string, nowMs: number): InstanceRecord {
-    const existingRecord = this.#byId.get(id);
-    if (existingRecord !== undefined) return existingRecord;
-    const record: InstanceRecord = Object.assign(createHealth(nowMs), {
-      id,
-      sinceMs: Number.NEGATIVE_INFINITY,
-      inFlight: 0,
-    });
-    this.#byId.set(id, record);
-    return record;
+    return this.#byId.getOrInsertComputed(id, () =>
+      Object.assign(createHealth(nowMs), {
+        id,
+        sinceMs: Number.NEGATIVE_INFINITY,
+        inFlight: 0,
+      }),
+    );
   }
 
   /**

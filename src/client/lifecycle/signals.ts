@@ -199,7 +199,5 @@ export function onShutdownSignal(subscriber: SignalSubscriber): () => void {
 }
 
 function getDispatcher(signal: NodeJS.Signals): Pick<SignalDispatcher, 'add' | 'delete'> {
-  const dispatcher = dispatchers.get(signal) ?? new SignalDispatcher(signal);
-  dispatchers.set(signal, dispatcher);
-  return dispatcher;
+  return dispatchers.getOrInsertComputed(signal, () => new SignalDispatcher(signal));
 }

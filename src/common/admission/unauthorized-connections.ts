@@ -17,9 +17,7 @@ export class UnauthorizedConnections<Connection> {
   #evictionsSinceScan = RESCAN_INTERVAL;
 
   add(address: string, connection: Connection): void {
-    const connections = this.#byAddress.get(address);
-    if (connections === undefined) this.#byAddress.set(address, new Set([connection]));
-    else connections.add(connection);
+    this.#byAddress.getOrInsertComputed(address, () => new Set()).add(connection);
   }
 
   /** Stops tracking a connection that has closed or has become authorized. */

@@ -62,12 +62,10 @@ export class LagMeter {
   }
 
   #getPollTimes(connection: object): PollTimes {
-    let times = this.#byConnection.get(connection);
-    if (times === undefined) {
-      times = new PollTimes(POLLED_SERVICES_PER_CONNECTION_MAX);
-      this.#byConnection.set(connection, times);
-    }
-    return times;
+    return this.#byConnection.getOrInsertComputed(
+      connection,
+      () => new PollTimes(POLLED_SERVICES_PER_CONNECTION_MAX),
+    );
   }
 }
 

@@ -41,8 +41,10 @@ export class SharedFilter {
    * is.
    */
   filterEvents(batch: EventBatch): EventBatch | undefined {
-    const byFilter = filteredBatchCache.get(batch) ?? new Map<string, EventBatch | undefined>();
-    filteredBatchCache.set(batch, byFilter);
+    const byFilter = filteredBatchCache.getOrInsertComputed(
+      batch,
+      () => new Map<string, EventBatch | undefined>(),
+    );
     if (!byFilter.has(this.#filterKey)) byFilter.set(this.#filterKey, this.#filterBatch(batch));
     return byFilter.get(this.#filterKey);
   }

@@ -39,11 +39,9 @@ export const services: Services = {
 const definitions = new Map<string, object>();
 
 function getServiceDefinition<Name extends keyof Services & string>(name: Name): Services[Name] {
-  let definition = definitions.get(name);
-  if (definition === undefined) {
-    definition = schema().service<Services[Name]>(`rollcall.v1.${name}`);
-    definitions.set(name, definition);
-  }
+  const definition = definitions.getOrInsertComputed(name, () =>
+    schema().service<Services[Name]>(`rollcall.v1.${name}`),
+  );
   return definition as Services[Name];
 }
 

@@ -77,16 +77,14 @@ type Entries = Readonly<Record<Endpoint, ReturnType<typeof cacheEntries>>>;
 const entriesByRegion = new Map<string, Entries>();
 
 function getEntries({ localRegion }: LocalRegion): Entries {
-  const entries = entriesByRegion.get(localRegion) ?? {
+  return entriesByRegion.getOrInsertComputed(localRegion, () => ({
     health: cacheEntries(`health ${localRegion}`, (instance) =>
       toHealthEntry(instance, localRegion),
     ),
     catalog: cacheEntries(`catalog ${localRegion}`, (instance) =>
       toCatalogEntry(instance, localRegion),
     ),
-  };
-  entriesByRegion.set(localRegion, entries);
-  return entries;
+  }));
 }
 
 export type Endpoint = 'health' | 'catalog';

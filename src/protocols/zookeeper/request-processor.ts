@@ -94,11 +94,7 @@ const methodNames = new Map<string, string>();
 /** Returns the method name for metrics, such as "ZooKeeper/getData". The strings are cached. */
 function getMethodName(request: ZooKeeperRequest | undefined): string {
   const type = request?.type ?? 'unknown';
-  const cachedName = methodNames.get(type);
-  if (cachedName !== undefined) return cachedName;
-  const method = `ZooKeeper/${type}`;
-  methodNames.set(type, method);
-  return method;
+  return methodNames.getOrInsertComputed(type, () => `ZooKeeper/${type}`);
 }
 
 export class RequestProcessor {

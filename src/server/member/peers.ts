@@ -374,9 +374,7 @@ export class PeerOutbox {
   }
 
   #add(to: MemberId, message: PeerMessage): void {
-    const queue = this.#messages.get(to);
-    if (queue === undefined) this.#messages.set(to, [message]);
-    else queue.push(message);
+    this.#messages.getOrInsertComputed(to, () => []).push(message);
   }
 }
 

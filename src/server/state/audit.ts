@@ -54,11 +54,10 @@ class AuditPartition {
 
   add(record: AuditRecord): void {
     const actorKey = getActorKey(record);
-    const actorEntries = this.#byActor.get(actorKey) ?? {
+    const actorEntries = this.#byActor.getOrInsertComputed(actorKey, () => ({
       usage: this.#getOrCreateUsage(record),
       entries: [],
-    };
-    this.#byActor.set(actorKey, actorEntries);
+    }));
     actorEntries.entries.push(record);
     actorEntries.usage.count++;
     this.size++;
@@ -81,9 +80,7 @@ class AuditPartition {
 
   #getOrCreateUsage(record: AuditRecord): QuotaKeyUsage {
     const quotaKey = getQuotaKey(record);
-    const usage = this.#usageByQuotaKey.get(quotaKey) ?? { count: 0 };
-    this.#usageByQuotaKey.set(quotaKey, usage);
-    return usage;
+    return this.#usageByQuotaKey.getOrInsertComputed(quotaKey, () => ({ count: 0 }));
   }
 }
 

@@ -181,11 +181,7 @@ export class DepartureTable {
 
   #append(record: DepartureRecord): DepartureRecord[] {
     const { service } = record.details;
-    let list = this.#byService.get(service);
-    if (list === undefined) {
-      list = [];
-      this.#byService.set(service, list);
-    }
+    const list = this.#byService.getOrInsertComputed(service, () => []);
     list.push(record);
     this.#order.push(record);
     this.#size++;

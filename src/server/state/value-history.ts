@@ -465,22 +465,16 @@ export class ValueHistory {
   }
 
   #getOrCreatePathHistory(path: string): PathHistory {
-    const existingHistory = this.#byPath.get(path);
-    if (existingHistory !== undefined) return existingHistory;
-    const pathHistory = {
+    return this.#byPath.getOrInsertComputed(path, () => ({
       path,
       partition: this.#getOrCreatePartition(getPartitionName(path)),
       records: [],
       bytes: 0,
-    };
-    this.#byPath.set(path, pathHistory);
-    return pathHistory;
+    }));
   }
 
   #getOrCreatePartition(name: string): HistoryPartition {
-    const partition = this.#partitions.get(name) ?? new HistoryPartition(name);
-    this.#partitions.set(name, partition);
-    return partition;
+    return this.#partitions.getOrInsertComputed(name, () => new HistoryPartition(name));
   }
 
   #insert(record: ValueHistoryRecord): void {

@@ -149,9 +149,12 @@ function addSection(name: string, { sectionByName }: ParseContext): Section {
   const [, scheme, service = name, basePath = ''] = SERVICE_URL.exec(name) ?? [];
   const protocol = scheme?.toLowerCase();
   const declared = protocol === undefined ? undefined : getUrlParts({ protocol, basePath });
-  const section = sectionByName.get(name) ?? { name, service, declared, fields: new Set() };
-  sectionByName.set(name, section);
-  return section;
+  return sectionByName.getOrInsertComputed(name, () => ({
+    name,
+    service,
+    declared,
+    fields: new Set(),
+  }));
 }
 
 function validateField(type: string, name: string, { section }: ParseContext): string | undefined {

@@ -55,8 +55,10 @@ const metricSetsByRegistry = new WeakMap<MetricRegistry, Map<string, MetricSet>>
  */
 export function instrument(discovery: Discovery, options: InstrumentOptions): Instrumented {
   const { registry, prefix = DEFAULT_PREFIX } = validateArguments(discovery, options);
-  const metricSetsByPrefix = metricSetsByRegistry.get(registry) ?? new Map<string, MetricSet>();
-  metricSetsByRegistry.set(registry, metricSetsByPrefix);
+  const metricSetsByPrefix = metricSetsByRegistry.getOrInsertComputed(
+    registry,
+    () => new Map<string, MetricSet>(),
+  );
   const metricSet = metricSetsByPrefix.get(prefix) ?? new MetricSet(registry, prefix);
   const view = metricSet.add(discovery);
   metricSetsByPrefix.set(prefix, metricSet);

@@ -24,6 +24,16 @@ export class LruCache<K, V> {
     return value;
   }
 
+  /** Returns the value as `get` does, and first computes and stores it if it is missing. */
+  getOrInsertComputed(key: K, compute: () => V): V {
+    let value = this.get(key);
+    if (value === undefined) {
+      value = compute();
+      this.set(key, value);
+    }
+    return value;
+  }
+
   /** Returns the value without marking the entry as used. */
   peek(key: K): V | undefined {
     return this.#entries.get(key);

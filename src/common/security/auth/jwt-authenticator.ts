@@ -151,9 +151,7 @@ export class JwtAuthenticator {
   /** Interns an identity list, so that cached tokens do not each retain hundreds of groups. */
   #intern(identities: readonly string[]): readonly string[] {
     const key = identities.join('\n');
-    const list = this.#identityLists.get(key) ?? identities;
-    this.#identityLists.set(key, list);
-    return list;
+    return this.#identityLists.getOrInsertComputed(key, () => identities);
   }
 
   /** `previous` is the identity that the token had when it was last verified. */
@@ -245,8 +243,9 @@ export class JwtAuthenticator {
       requiredClaims: ['exp', 'sub'],
     };
     try {
-      const importedKey = this.#importedKeys.get(key) ?? createLocalJWKSet({ keys: [key] });
-      this.#importedKeys.set(key, importedKey);
+      const importedKey = this.#importedKeys.getOrInsertComputed(key, () =>
+        createLocalJWKSet({ keys: [key] }),
+      );
       const { payload } = await this.#enqueueVerification(() =>
         jwtVerify(token, importedKey, verifyOptions),
       );

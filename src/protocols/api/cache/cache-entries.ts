@@ -357,9 +357,10 @@ export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   }
 
   #getOrCreateView(service: string): ServiceView {
-    const view = this.#services.get(service) ?? new ServiceView({ region: this.#region });
-    this.#services.set(service, view);
-    return view;
+    return this.#services.getOrInsertComputed(
+      service,
+      () => new ServiceView({ region: this.#region }),
+    );
   }
 }
 

@@ -34,8 +34,11 @@ export class RetainedLists {
 
   /** Adds a reference. A list grows as the service's `current` state replaces its instances. */
   retain(list: Instances, current: ServiceState): void {
-    const entry = this.#lists.get(list) ?? { refCount: 0, bytes: 0, revision: -1 };
-    this.#lists.set(list, entry);
+    const entry = this.#lists.getOrInsertComputed(list, () => ({
+      refCount: 0,
+      bytes: 0,
+      revision: -1,
+    }));
     entry.refCount++;
     if (entry.revision === current.lastChangeRevision) return;
     entry.revision = current.lastChangeRevision;

@@ -112,8 +112,10 @@ export class ViewCache {
       throw overloadedError(
         'this member has reached its limit of distinct views: retry, or try another member',
       );
-    const dataCache = this.#dataCaches.get(viewerKey) ?? new ViewDataCache(this.#deps.context.deps);
-    this.#dataCaches.set(viewerKey, dataCache);
+    const dataCache = this.#dataCaches.getOrInsertComputed(
+      viewerKey,
+      () => new ViewDataCache(this.#deps.context.deps),
+    );
     const getPauseFactor = () => this.#entries.size / UI_CPU_SHARE_MAX;
     const entry = new CachedView({ deps: this.#deps, request, dataCache, getPauseFactor });
     this.#entries.set(key, entry);

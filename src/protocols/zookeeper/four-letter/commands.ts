@@ -262,9 +262,7 @@ function* wchp({ watchers }: FourLetterStats): Iterable<string> {
   const sessions = new Map<string, number[]>();
   for (const { session, paths } of watchers)
     for (const path of paths) {
-      const sessionIds = sessions.get(path);
-      if (sessionIds === undefined) sessions.set(path, [session]);
-      else sessionIds.push(session);
+      sessions.getOrInsertComputed(path, () => []).push(session);
       yield '';
     }
   for (const [path, ids] of sessions) yield* formatIndentedList(path, ids.map(hex));

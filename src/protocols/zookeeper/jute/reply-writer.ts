@@ -160,12 +160,7 @@ export function prepareNames({ parts }: NameList): boolean {
  * The result must not be modified.
  */
 function getEncodedNames(part: NameChunk): Uint8Array {
-  let bytes = encodedParts.get(part);
-  if (bytes === undefined) {
-    bytes = encodeNames(part);
-    encodedParts.set(part, bytes);
-  }
-  return bytes;
+  return encodedParts.getOrInsertComputed(part, () => encodeNames(part));
 }
 
 function encodeNames(part: NameChunk): Uint8Array {

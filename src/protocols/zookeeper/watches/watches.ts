@@ -396,11 +396,14 @@ export class Watches {
   }
 
   #getOrCreatePath(path: string): WatchedPath {
-    const existingPath = this.#byPath.get(path);
-    if (existingPath !== undefined) return existingPath;
-    const watchedPath: WatchedPath = { path, kinds: 0, pending: [], node: 0, names: 0, subtree: 0 };
-    this.#byPath.set(path, watchedPath);
-    return watchedPath;
+    return this.#byPath.getOrInsertComputed(path, () => ({
+      path,
+      kinds: 0,
+      pending: [],
+      node: 0,
+      names: 0,
+      subtree: 0,
+    }));
   }
 
   #handleChange({ watchedPath, scope }: Feed, event: Change): void {

@@ -325,8 +325,7 @@ export class CallStatsStore {
       { firstReportTime: now, lastReportTime: now },
       service.reportSpan,
     );
-    const total = this.#totals.get(qualifiedName) ?? new CallTimes();
-    this.#totals.set(qualifiedName, total);
+    const total = this.#totals.getOrInsertComputed(qualifiedName, () => new CallTimes());
     for (const { id, times } of instances) {
       total.merge(times!);
       minute.merge(service.times, times!, quotaKey);
@@ -516,9 +515,7 @@ class StatsAggregate {
 }
 
 function getOrCreateAggregate(sums: Map<string, StatsAggregate>, name: string): StatsAggregate {
-  const existing = sums.get(name) ?? new StatsAggregate();
-  sums.set(name, existing);
-  return existing;
+  return sums.getOrInsertComputed(name, () => new StatsAggregate());
 }
 
 function aggregateByService(minutes: readonly MinuteBucket[]): ReadonlyMap<string, StatsAggregate> {

@@ -28,12 +28,11 @@ export class CallerRates {
     for (const { times } of instances) sum.merge(times!);
     if (sum.volume === 0) return;
     this.#rotate(nowMs);
-    const entry: ServiceCalls = this.#current.get(service) ?? {
+    const entry: ServiceCalls = this.#current.getOrInsertComputed(service, () => ({
       firstMs: nowMs,
       lastMs: nowMs,
       byCaller: new Map(),
-    };
-    this.#current.set(service, entry);
+    }));
     entry.lastMs = nowMs;
     const name = entry.byCaller.has(caller) || this.#rowCount < CALLER_RATES_MAX ? caller : '';
     const row = entry.byCaller.get(name) ?? { calls: 0, failures: 0 };

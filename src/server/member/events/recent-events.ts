@@ -498,11 +498,7 @@ class BulkChange {
    */
   #countAttribute(attribute: AttributeName, value: string): void {
     if (value.length > COMMON_ATTRIBUTE_CHARACTERS_MAX) return;
-    let counts = this.#attributeCounts.get(attribute);
-    if (counts === undefined) {
-      counts = new Map();
-      this.#attributeCounts.set(attribute, counts);
-    }
+    const counts = this.#attributeCounts.getOrInsertComputed(attribute, () => new Map());
     const count = counts.get(value);
     if (count !== undefined || counts.size < COMMON_ATTRIBUTE_VALUES_MAX)
       counts.set(value, (count ?? 0) + 1);

@@ -228,8 +228,10 @@ export class DigestComparison {
   }
 
   record(member: MemberId, revision: Revision, digest: string): void {
-    const memberDigests = this.#digests.get(member) ?? new Map<Revision, string>();
-    this.#digests.set(member, memberDigests);
+    const memberDigests = this.#digests.getOrInsertComputed(
+      member,
+      () => new Map<Revision, string>(),
+    );
     if (memberDigests.get(revision) === digest) return;
     memberDigests.set(revision, digest);
     if (revision <= this.#agreedRevision) this.#countLateMismatch(revision, digest);

@@ -129,8 +129,6 @@ export class TimerWheel<Timer extends WheelTimer> extends CreditedClock {
 
   #insert(timer: Timer, slotNumber: number): void {
     timer.slot = slotNumber;
-    const slot = this.#slots.get(slotNumber);
-    if (slot === undefined) this.#slots.set(slotNumber, new Set([timer]));
-    else slot.add(timer);
+    this.#slots.getOrInsertComputed(slotNumber, () => new Set()).add(timer);
   }
 }

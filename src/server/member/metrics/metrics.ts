@@ -427,9 +427,7 @@ function recordRequest(stats: MethodStats, code: string, seconds: number): void 
 
 function getOrCreateStats(methods: Map<string, MethodStats>, method: string): MethodStats {
   const methodLabel = methods.size < METHODS_MAX ? method : OVERFLOW_LABEL;
-  const stats = methods.get(methodLabel) ?? emptyStats(methodLabel);
-  methods.set(methodLabel, stats);
-  return stats;
+  return methods.getOrInsertComputed(methodLabel, () => emptyStats(methodLabel));
 }
 
 /**

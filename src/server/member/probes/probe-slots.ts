@@ -35,8 +35,7 @@ export class ProbeSlots {
   }
 
   #wait(owner: string, signal: AbortSignal): Promise<void> {
-    const queue = this.#waiting.get(owner) ?? new Set();
-    this.#waiting.set(owner, queue);
+    const queue = this.#waiting.getOrInsertComputed(owner, () => new Set());
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         signal.removeEventListener('abort', onAbort);

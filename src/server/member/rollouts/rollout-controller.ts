@@ -189,8 +189,7 @@ export class RolloutController {
     if (rollout === undefined) return undefined;
     const targets = service.listRollbackTargets(rollout);
     if (targets.length === 0) return withPendingUndo(release, rollout, undefined);
-    const isAlive = undos.get(rollout) ?? leaderDuties.observeHeartbeats();
-    undos.set(rollout, isAlive);
+    const isAlive = undos.getOrInsertComputed(rollout, () => leaderDuties.observeHeartbeats());
     if (!targets.some(({ id, owner }) => isAlive(instancePath(service.name, id), owner)))
       return release;
     return this.#rollBack(service, release, rollout, rollout.pendingUndo!);

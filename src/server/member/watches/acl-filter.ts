@@ -71,8 +71,10 @@ export class WatchAclFilter {
       this.#filteredCache = new WeakMap();
       this.#cacheRevision = this.#tree.revision;
     }
-    const cache = this.#filteredCache.get(batch) ?? new Map<string, EventBatch | undefined>();
-    this.#filteredCache.set(batch, cache);
+    const cache = this.#filteredCache.getOrInsertComputed(
+      batch,
+      () => new Map<string, EventBatch | undefined>(),
+    );
     const key = `${channel.scope}:${channel.path}\n${subscriber.binding.identityKey}`;
     if (!cache.has(key)) cache.set(key, this.#computeFiltered(batch, watch));
     return cache.get(key);

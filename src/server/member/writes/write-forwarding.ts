@@ -403,8 +403,7 @@ export class ForwardAcceptor {
    */
   #bufferEarly(from: MemberId, forward: Forward): void {
     const { boot, first, batch } = forward;
-    const memberBuffer = this.#early.get(from) ?? { forwards: [], bytes: 0 };
-    this.#early.set(from, memberBuffer);
+    const memberBuffer = this.#early.getOrInsertComputed(from, () => ({ forwards: [], bytes: 0 }));
     const { forwards } = memberBuffer;
     for (
       let lastBuffered = forwards.at(-1);

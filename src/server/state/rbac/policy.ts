@@ -393,11 +393,10 @@ export class RbacPolicy {
   }
 
   #add(root: string, namedRule: NamedRule): TrackedRow {
-    let namespaceRules = this.#rulesByRoot.get(root);
-    if (namespaceRules === undefined) {
-      namespaceRules = new NamespaceRules(root);
-      this.#rulesByRoot.set(root, namespaceRules);
-    }
+    const namespaceRules = this.#rulesByRoot.getOrInsertComputed(
+      root,
+      () => new NamespaceRules(root),
+    );
     this.#size++;
     const record = namespaceRules.add(namedRule);
     this.#invalidateCaches();
