@@ -24,7 +24,7 @@ import { install } from '../../support/system/install.js';
 import { pack } from '../../support/system/npm-pack.js';
 
 const PACKAGES = [
-  'undici@7.30.2',
+  'undici@8.14.1',
   '@oven/bun-linux-x64@1.5.0',
   '@deno/linux-x64-glibc@2.9.6',
   'next@16.5.1',

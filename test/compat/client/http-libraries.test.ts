@@ -22,7 +22,7 @@ const PACKAGES = [
   '@nestjs/common@11.2.14',
   'reflect-metadata@0.2.2',
   'rxjs@7.8.2',
-  'undici@7.30.2',
+  'undici@8.14.1',
 ];
 
 test('HTTP libraries get the same bytes and errors as without Rollcall, and the axios example runs', {

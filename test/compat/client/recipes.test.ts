@@ -61,7 +61,7 @@ const PACKAGES = [
   'reflect-metadata@0.2.2',
   'rxjs@7.8.2',
   'typescript@5.9.3',
-  'undici@7.30.2',
+  'undici@8.14.1',
 ];
 const RUNTIMES = ['@oven/bun-linux-x64/bin/bun', '@deno/linux-x64-glibc/deno'];
 const STALLING_CALLER = fileURLToPath(

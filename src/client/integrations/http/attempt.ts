@@ -7,7 +7,7 @@ import {
   appendResourceLimitHint,
   classifyHttpStatus,
 } from '../../../common/model/error-classification.js';
-import { isTimeout } from '../../../common/model/errors.js';
+import { invalidArgument, isTimeout } from '../../../common/model/errors.js';
 import type { CallResult, PickHandle } from '../../index.js';
 import { rewriteLocationHeaders } from './address.js';
 import { ResponseWait } from './response-wait.js';
@@ -227,64 +227,12 @@ function toHeaderList(headers: Controller['rawHeaders']): Buffer[] | null {
 export type Handler = Dispatcher.DispatchHandler;
 
 /**
- * The handler interface from before undici 7. Node's `fetch` still uses it, and undici 8 rejects
- * it.
+ * Rejects the handler of a `fetch` or `request` from before undici 8. It has other callbacks, so it
+ * would never receive the response.
  */
-interface LegacyHandler {
-  onConnect?(abort: (reason?: Error) => void): void;
-  onUpgrade?(status: number, headers: Buffer[], socket: Duplex): void;
-  onResponseStarted?(): void;
-  onHeaders?(status: number, headers: Buffer[], resume: () => void, message: string): boolean;
-  onData?(chunk: Buffer): boolean;
-  onComplete?(trailers: string[]): void;
-  onError?(error: Error): void;
-}
-
-/** Adapts a legacy handler to undici's current handler interface. */
-export function adaptLegacyHandler(handler: Handler): Handler {
-  if (handler.onRequestStart !== undefined) return handler;
-  const legacyHandler = handler as LegacyHandler;
-  return {
-    onRequestStart: (controller) =>
-      legacyHandler.onConnect?.((reason) => controller.abort(reason ?? new Error('aborted'))),
-    onRequestUpgrade: (controller, status, _, socket) =>
-      legacyHandler.onUpgrade?.(status, toRawHeaders<Buffer>(controller.rawHeaders), socket),
-    onResponseStarted: () => legacyHandler.onResponseStarted?.(),
-    onResponseStart(controller, status, _, message = '') {
-      const rawHeaderList = toRawHeaders<Buffer>(controller.rawHeaders);
-      const shouldContinue = legacyHandler.onHeaders?.(
-        status,
-        rawHeaderList,
-        () => controller.resume(),
-        message,
-      );
-      // undici does not pause for an interim response, for which some versions of `fetch` return false.
-      if (shouldContinue === false && status >= 200) controller.pause();
-    },
-    onResponseData(controller, chunk) {
-      if (legacyHandler.onData?.(chunk) === false) controller.pause();
-    },
-    onResponseEnd: (controller) =>
-      legacyHandler.onComplete?.(toRawHeaders<string>(controller.rawTrailers)),
-    onResponseError: (_, error) => legacyHandler.onError?.(error),
-  } as Handler;
-}
-
-/** Returns the raw headers as alternating names and values, as they were received. */
-function toRawHeaders<T extends Buffer | string>(headers: Controller['rawHeaders']): T[] {
-  return (headers ?? []) as T[];
-}
-
-/**
- * Deduplicates a Content-Length header such as "3, 3". Node.js's `fetch` appends the length
- * of the body to the caller's header, and undici rejects a list. Different values stay an error.
- */
-export function withSingleLength(request: Dispatcher.DispatchOptions): Dispatcher.DispatchOptions {
-  const { body, headers } = request;
-  if (!headers || body === undefined) return request;
-  for (const [name, value] of Object.entries(headers)) {
-    const length = name.toLowerCase() === 'content-length' && /^(\d+), \1$/.exec(value)?.[1];
-    if (length) return { ...request, headers: { ...headers, [name]: length } };
-  }
-  return request;
+export function validateHandler(handler: Handler): void {
+  if (handler.onRequestStart !== undefined) return;
+  throw invalidArgument(
+    'the request comes from undici 7 or older, whose handlers have no onRequestStart: upgrade it to undici 8, or use the fetch of Node.js',
+  );
 }

@@ -18,13 +18,7 @@ import {
   rewriteLocation,
   validateRequestTarget,
 } from './address.js';
-import {
-  Attempt,
-  adaptLegacyHandler,
-  type Handler,
-  RequestControl,
-  withSingleLength,
-} from './attempt.js';
+import { Attempt, type Handler, RequestControl, validateHandler } from './attempt.js';
 import type { ServicePools } from './connection-pools.js';
 import { DISPATCHER_OPTION_SCHEMA, type DispatcherOptions } from './options.js';
 import { type AttemptFailure, isInstanceAtFault, RetryState } from './retry-policy.js';
@@ -51,15 +45,14 @@ export class ServiceDispatcher extends Dispatcher {
 
   override dispatch(
     request: Dispatcher.DispatchOptions,
-    rawHandler: Dispatcher.DispatchHandler,
+    handler: Dispatcher.DispatchHandler,
   ): boolean {
-    const options = withSingleLength(request);
-    const handler = adaptLegacyHandler(rawHandler);
+    validateHandler(handler);
     const service = this.#resolve(request);
     if (service instanceof Error) return rejectRequest(handler, service);
-    if (service !== undefined) return this.#dispatchTo(service, options, handler);
+    if (service !== undefined) return this.#dispatchTo(service, request, handler);
     this.#fallbackDispatcher ??= this.#forwardEvents(createFallbackDispatcher());
-    return this.#fallbackDispatcher.dispatch(options, handler);
+    return this.#fallbackDispatcher.dispatch(request, handler);
   }
 
   override close(): Promise<void>;

@@ -10,13 +10,7 @@ import {
 import { isTimeout } from '../../../common/model/errors.js';
 import type { PickHandle } from '../../index.js';
 import { getHttpAddress, getOrigin } from './address.js';
-import {
-  Attempt,
-  adaptLegacyHandler,
-  type Handler,
-  RequestControl,
-  withSingleLength,
-} from './attempt.js';
+import { Attempt, type Handler, RequestControl, validateHandler } from './attempt.js';
 import type { ServicePools } from './connection-pools.js';
 import { type FetchBody, StreamBody } from './fetch-body.js';
 import type { DispatcherOptions } from './options.js';
@@ -152,13 +146,13 @@ export class FetchAttempt {
     pickHandle.reportError(error);
   }
 
-  readonly #dispatch = (request: Dispatcher.DispatchOptions, rawHandler: Handler): boolean => {
+  readonly #dispatch = (request: Dispatcher.DispatchOptions, handler: Handler): boolean => {
+    validateHandler(handler);
     const { isFailure, attemptTimeoutMs: headersTimeout } = this.#options;
     const pool = this.#service.poolFor(this.#pickHandle.instance);
     // The pool's own timeout excludes the time of the upload.
     clearTimeout(this.#timer);
     this.#isDispatched = true;
-    const handler = adaptLegacyHandler(rawHandler);
     const control: RequestControl = new RequestControl((reason) => {
       attempt.abandon(reason);
       handler.onResponseError?.(control, reason);
@@ -182,6 +176,6 @@ export class FetchAttempt {
       body: attempt.trackUpload(request.body),
       headersTimeout,
     };
-    return pool.dispatch(Object.assign({}, withSingleLength(request), overrides), attempt);
+    return pool.dispatch(Object.assign({}, request, overrides), attempt);
   };
 }

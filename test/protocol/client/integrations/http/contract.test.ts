@@ -5,10 +5,7 @@ import { get as getSecurely } from 'node:https';
 import { createServer, type Socket } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import {
-  adaptLegacyHandler,
-  RequestControl,
-} from '../../../../../src/client/integrations/http/attempt.js';
+import { RequestControl } from '../../../../../src/client/integrations/http/attempt.js';
 import {
   type AgentOptions,
   createAgent,
@@ -20,6 +17,7 @@ import {
   wasConnectionBroken,
 } from '../../../../../src/common/model/error-classification.js';
 import { echoRequest, getResponse, listen, serveHttp } from '../../../../support/agent/proxy.js';
+import { errorWith } from '../../../../support/assertions/errors.js';
 import {
   HttpFixture,
   type HttpServer,
@@ -239,12 +237,17 @@ test('the headers of HTTP/2, which undici 8 provides as an object, reach the han
   const rawHeaders = { ':status': 302, location: '/v2/a', 'set-cookie': ['a=1', 'b=2'] };
   control.setCurrentAttempt({ rawHeaders, rawTrailers: { sum: '1' } } as never);
   control.rewriteLocation = (location) => location.slice('/v2'.length);
-  const [onHeaders, onComplete] = [vi.fn(), vi.fn()];
-  const handler = adaptLegacyHandler({ onHeaders, onComplete } as never);
-  handler.onResponseStart!(control, 302, {});
-  handler.onResponseEnd!(control, {});
-  expect(String(onHeaders.mock.lastCall![1])).toBe('location,/a,set-cookie,a=1,set-cookie,b=2');
-  expect(String(onComplete.mock.lastCall![0])).toBe('sum,1');
+  expect(String(control.rawHeaders)).toBe('location,/a,set-cookie,a=1,set-cookie,b=2');
+  expect(String(control.rawTrailers)).toBe('sum,1');
+});
+
+test('a dispatcher rejects the handler of undici 7, which would never receive a response', () => {
+  const dispatcher = createDispatcher(world.discovery);
+  onTestFinished(() => dispatcher.close());
+  const handler = { onConnect() {}, onHeaders() {}, onData() {}, onComplete() {}, onError() {} };
+  expect(() =>
+    dispatcher.dispatch({ origin: 'http://web', method: 'GET', path: '/' }, handler as never),
+  ).toThrow(errorWith('INVALID_ARGUMENT'));
 });
 
 test("Deno's error for a TLS connection that ends without close_notify is a broken connection", () => {
