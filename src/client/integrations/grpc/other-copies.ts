@@ -8,7 +8,7 @@ import type { experimental } from '@grpc/grpc-js';
 import { RollcallError } from '../../../common/model/errors.js';
 import type { GrpcJs } from './shared-discovery.js';
 
-/** Matches the main module of grpc-js, also under an alias such as `grpc-js-1.13`. */
+/** Matches the main module of grpc-js, also under an alias such as `grpc-js-oldest`. */
 const MAIN_MODULE = /^(.*grpc-js[^\\/]*)[\\/]build[\\/]src[\\/]index\.js$/;
 
 type ResolverClass = Parameters<typeof experimental.registerResolver>[1];

@@ -110,8 +110,7 @@ function withoutSubsetting(balancing: DiscoverOptions['balancing']): DiscoverOpt
   throw invalidArgument(message);
 }
 
-/** The resolver listener of grpc-js, whose shape depends on the version. */
-type Listener = ListenerFunction | ListenerObject;
+type Listener = experimental.ResolverListener;
 type Target = experimental.GrpcUri;
 /** The policy options that are the same for every service. */
 type CallPolicyOptions = Omit<PickerOptions, 'view'>;
@@ -239,41 +238,12 @@ function getServiceName(target: Target): string {
   return path;
 }
 
-interface OkResult<T> {
-  readonly ok: true;
-  readonly value: T;
-}
-
 /**
- * Resolver listener of grpc-js 1.14 and later. It returns whether the load balancer accepted the
- * result, which is always the case here.
- */
-type ListenerFunction = (
-  endpoints: OkResult<ResolverResult['endpoints']>,
-  attributes: Readonly<Record<string, unknown>>,
-  serviceConfig: OkResult<ResolverResult['config']>,
-  note: string,
-) => boolean;
-
-/** Resolver listener of grpc-js 1.13 and earlier, which takes no resolution note. */
-interface ListenerObject {
-  onSuccessfulResolution(
-    endpoints: ResolverResult['endpoints'],
-    serviceConfig: ResolverResult['config'],
-    serviceConfigError: null,
-    configSelector: null,
-    attributes: Readonly<Record<string, unknown>>,
-  ): void;
-}
-
-/**
- * Passes a result to either kind of listener. It sends no attributes, because they are part of a
- * subchannel's identity and a change would reconnect all subchannels.
+ * Passes a result to grpc-js. It sends no attributes, because they are part of a subchannel's
+ * identity and a change would reconnect all subchannels.
  */
 function notifyListener(listener: Listener, { endpoints, config, note }: ResolverResult): void {
-  if (typeof listener === 'function')
-    listener({ ok: true, value: endpoints }, {}, { ok: true, value: config }, note);
-  else listener.onSuccessfulResolution(endpoints, config, null, null, {});
+  listener({ ok: true, value: endpoints }, {}, { ok: true, value: config }, note);
 }
 
 type BaseServiceConfig = Partial<ServiceConfig>;

@@ -230,14 +230,10 @@ export function getRegistrationKey({ address, port, incarnation, cluster }: Inst
   return `${address} ${port} ${incarnation} ${cluster}`;
 }
 
-/**
- * The grpc-js module. Its experimental API differs between versions, and the differences are
- * handled by feature detection, never by version number.
- */
-
+/** The grpc-js module: Rollcall's copy or the application's. */
 export type GrpcJs = typeof import('@grpc/grpc-js');
 
-/** The module object from `import * as grpc from '@grpc/grpc-js'`, version 1.10 or later. */
+/** The module object from `import * as grpc from '@grpc/grpc-js'`, version 1.14 or later. */
 export interface GrpcLibrary {
   readonly experimental: object;
   readonly credentials: object;
@@ -250,16 +246,18 @@ const REQUIRED_EXPERIMENTAL_APIS = [
   'UnavailablePicker',
   'LeafLoadBalancer',
   'parseDuration',
+  // It was added in 1.14, which changed the interfaces of resolvers and load balancers.
+  'statusOrFromValue',
 ];
 
 /**
  * Checks that a grpc-js module has the required experimental APIs, and casts it to the bundled
- * version's type. Only APIs that older versions also have are used.
+ * version's type.
  */
 export function toGrpcJs(library: GrpcLibrary): GrpcJs {
   const missingApis = REQUIRED_EXPERIMENTAL_APIS.filter((name) => !(name in library.experimental));
   if (missingApis.length === 0) return library as GrpcJs;
   throw new TypeError(
-    `unsupported grpc-js version: missing experimental.${missingApis.join(', experimental.')}`,
+    `unsupported grpc-js version: missing experimental.${missingApis.join(', experimental.')}; install @grpc/grpc-js 1.14`,
   );
 }

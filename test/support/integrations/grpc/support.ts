@@ -1,21 +1,21 @@
 /**
- * Real grpc-js servers that respond with their name, and clients for both supported grpc-js
- * versions that call them.
+ * Real grpc-js servers that respond with their name, and clients of two copies of grpc-js that
+ * call them.
  */
 import * as current from '@grpc/grpc-js';
 import { HealthImplementation, type ServingStatus } from 'grpc-health-check';
-import * as older from 'grpc-js-1.13';
+import * as oldest from 'grpc-js-oldest';
 import type { GrpcLibrary } from '../../../../src/client/integrations/grpc/index.js';
 
 export type GrpcJs = typeof current;
 
 /**
- * The grpc-js versions to test. The same suite runs against each, because their differences must
- * not be visible to users.
+ * The grpc-js versions to test: Rollcall's own copy, and the oldest supported version as a second
+ * copy. The same suite runs against each, because their differences must not be visible to users.
  */
 export const GRPC_JS_VERSIONS: readonly (readonly [string, GrpcJs])[] = [
   ['the current grpc-js', current],
-  ['grpc-js 1.13', older satisfies GrpcLibrary as unknown as GrpcJs],
+  ['the oldest grpc-js', oldest satisfies GrpcLibrary as unknown as GrpcJs],
 ];
 
 const identity = (bytes: Buffer): Buffer => bytes;

@@ -63,8 +63,6 @@ interface ResolverUpdate {
   readonly note: string;
 }
 
-type Endpoints = { readonly ok: true; readonly value: ServiceEndpoint[] } | ServiceEndpoint[];
-
 /** The load balancer of one channel. */
 class RollcallLoadBalancer implements experimental.LoadBalancer {
   readonly #grpc: GrpcJs;
@@ -99,13 +97,11 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
     });
   }
 
-  /**
-   * Applies a resolver result. grpc-js passes a plain array up to 1.13 and a wrapped one from 1.14.
-   */
+  /** Applies a resolver result. Rollcall's resolver reports a failure in `config`. */
   updateAddressList(
-    resolvedEndpoints: Endpoints | object,
+    resolvedEndpoints: experimental.StatusOr<experimental.Endpoint[]>,
     config: experimental.TypedLoadBalancingConfig,
-    ...[options, note]: [ChannelOptions, string?]
+    ...[options, note]: [ChannelOptions, string]
   ): boolean {
     const { settings } = config as RollcallPolicyConfig;
     if ('unavailable' in settings) {
@@ -113,12 +109,9 @@ class RollcallLoadBalancer implements experimental.LoadBalancer {
       this.#reportUnavailable(settings.unavailable, settings.view);
       return true;
     }
-    const endpointList =
-      'value' in resolvedEndpoints
-        ? (resolvedEndpoints.value as ServiceEndpoint[])
-        : (resolvedEndpoints as ServiceEndpoint[]);
+    const endpointList = (resolvedEndpoints.ok ? resolvedEndpoints.value : []) as ServiceEndpoint[];
     const endpoints = new Map(endpointList.map((endpoint) => [endpoint.instance.id, endpoint]));
-    this.#lastUpdate = { endpoints, options, note: note ?? '' };
+    this.#lastUpdate = { endpoints, options, note };
     this.#picker ??= new RollcallPicker(this.#grpc, settings, {
       leaves: this.#leaves,
       // Defer the refresh, so that it does not run inside the pick that detected the subset change.

@@ -1,6 +1,5 @@
 /**
- * Tests client-side health checking with `grpc.health.v1`, for channels of both generations of
- * grpc-js.
+ * Tests client-side health checking with `grpc.health.v1`, for channels of two versions of grpc-js.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Client } from '../../../../../src/client/index.js';

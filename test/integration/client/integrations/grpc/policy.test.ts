@@ -1,6 +1,6 @@
 /**
- * Tests Rollcall's load-balancing policy with both supported generations of grpc-js: which
- * instances are ejected, and how call results are reported.
+ * Tests Rollcall's load-balancing policy with two versions of grpc-js: which instances are ejected,
+ * and how call results are reported.
  */
 
 import { once } from 'node:events';

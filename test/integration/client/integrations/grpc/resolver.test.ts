@@ -1,6 +1,6 @@
 /**
- * Tests the `rollcall:///service` name resolver against a real cluster, with both supported
- * generations of grpc-js.
+ * Tests the `rollcall:///service` name resolver against a real cluster, with two versions of
+ * grpc-js.
  */
 
 import type { ServiceError } from '@grpc/grpc-js';

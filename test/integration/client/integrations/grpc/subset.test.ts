@@ -1,7 +1,7 @@
 /**
- * Tests subsetting (connecting to only a few of a service's instances) with both supported
- * generations of grpc-js: which instances a channel stays connected to, and which instance replaces
- * one that fails.
+ * Tests subsetting (connecting to only a few of a service's instances) with two versions of
+ * grpc-js: which instances a channel stays connected to, and which instance replaces one that
+ * fails.
  */
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import type { ServiceError } from '@grpc/grpc-js';

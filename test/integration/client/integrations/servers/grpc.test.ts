@@ -16,7 +16,7 @@ import {
   status,
 } from '@grpc/grpc-js';
 import { service as healthService } from 'grpc-health-check';
-import * as older from 'grpc-js-1.13';
+import * as oldest from 'grpc-js-oldest';
 import { expect, onTestFinished, test } from 'vitest';
 import type { RegisterOptions } from '../../../../../src/client/index.js';
 import { createGrpcTarget } from '../../../../../src/client/integrations/grpc/index.js';
@@ -188,14 +188,14 @@ test('a gRPC server is registered on the given port', async () => {
 });
 
 test('a gRPC server of another copy of grpc-js is registered and reports its health', async () => {
-  const server = new older.Server();
-  server.addService(ECHO as older.ServiceDefinition, {
-    echo: ({ request }: { request: string }, done: older.sendUnaryData<string>) =>
+  const server = new oldest.Server();
+  server.addService(ECHO as oldest.ServiceDefinition, {
+    echo: ({ request }: { request: string }, done: oldest.sendUnaryData<string>) =>
       done(null, request),
   });
-  const credentials = older.ServerCredentials.createInsecure();
+  const credentials = oldest.ServerCredentials.createInsecure();
   const port = await promisify(server.bindAsync).call(server, '127.0.0.1:0', credentials);
-  const registration = await stage.register('older', createGrpcTarget(server, port));
+  const registration = await stage.register('oldest', createGrpcTarget(server, port));
   expect(await callEcho(registration.url, 'a')).toBe('a');
   expect(await checkHealth(createClient<Health>(healthService, registration.url), '')).toBe(
     'SERVING',

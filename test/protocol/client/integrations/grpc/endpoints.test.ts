@@ -1,6 +1,6 @@
 /**
- * Tests the endpoints that an application's custom load-balancing policy receives, in both
- * generations of grpc-js.
+ * Tests the endpoints that an application's custom load-balancing policy receives, in two versions
+ * of grpc-js.
  */
 import type { experimental } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -35,8 +35,7 @@ function registerPolicy(
       ...args: Parameters<experimental.LoadBalancer['updateAddressList']>
     ) {
       const [endpointsArg, , ...rest] = args;
-      const list =
-        'ok' in endpointsArg ? (endpointsArg.ok ? endpointsArg.value : []) : endpointsArg;
+      const list = endpointsArg.ok ? endpointsArg.value : [];
       onEndpoints(list as unknown as readonly ServiceEndpoint[]);
       const config = grpc.experimental.parseLoadBalancingConfig({ round_robin: {} });
       return super.updateAddressList(endpointsArg, config, ...rest);
@@ -44,6 +43,12 @@ function registerPolicy(
   }
   grpc.experimental.registerLoadBalancerType(POLICY, Policy, Config);
 }
+
+test('installResolver rejects a grpc-js from before 1.14, and names the version to install', () => {
+  const [, grpc] = GRPC_JS_VERSIONS[0]!;
+  const { statusOrFromValue: _, ...experimental } = grpc.experimental;
+  expect(() => installResolver({} as never, { grpc: { ...grpc, experimental } })).toThrow('1.14');
+});
 
 describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;
