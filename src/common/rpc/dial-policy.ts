@@ -27,6 +27,12 @@ const POLICY_NAME = 'rollcall_while_wanted';
  */
 const SERVICE_CONFIG = JSON.stringify({ loadBalancingConfig: [{ [POLICY_NAME]: {} }] });
 
+/**
+ * The channel option for a `ConnectivityStateListener`, which the policy adds to the client's
+ * subchannel. It learns why a connection attempt failed before the waiting calls fail.
+ */
+export const STATE_LISTENER_OPTION = 'rollcall.state_listener';
+
 type SubchannelWrapperClass = new (subchannel: Subchannel) => Subchannel;
 /**
  * One wrapper class per copy of grpc-js. The class is reused because every call passes through its
@@ -156,8 +162,12 @@ function registerPolicy(grpc: GrpcJs): void {
   class OnDemandDialPolicy extends experimental.ChildLoadBalancerHandler {
     constructor(channel: experimental.ChannelControlHelper) {
       const create = withAbort((...args) => channel.createSubchannel(...args));
-      const createSubchannel: CreateSubchannel = (...args) =>
-        withOnDemandDialing(grpc, create(...args));
+      const createSubchannel: CreateSubchannel = (address, options) => {
+        const subchannel = withOnDemandDialing(grpc, create(address, options));
+        const listener = options[STATE_LISTENER_OPTION];
+        if (listener !== undefined) subchannel.addConnectivityStateListener(listener);
+        return subchannel;
+      };
       super(experimental.createChildChannelControlHelper(channel, { createSubchannel }));
     }
 

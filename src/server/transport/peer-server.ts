@@ -21,9 +21,9 @@ import { RollcallError } from '../../common/model/errors.js';
 import type { MemberId } from '../../common/model/id-types.js';
 import { type BoundListener, listenOnAll } from '../../common/rpc/tcp-listener.js';
 import * as sniff from '../../common/security/tls/protocol-sniffer.js';
+import { COMMON_OPTIONS } from './grpc/peer-channel.js';
 import {
   type BootstrapMessage,
-  COMMON_OPTIONS,
   type FetchCall,
   type ForwardRequestMessage,
   type ForwardResponseMessage,

@@ -3,19 +3,14 @@
  * request and shared by later ones, because a TLS handshake between busy members can take longer
  * than a request may wait.
  */
-import { type Client, type ClientUnaryCall, connectivityState } from '@grpc/grpc-js';
+import type { ClientUnaryCall } from '@grpc/grpc-js';
 import { startResponseTimeout } from '../../../common/lib/time/system-clock.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import type { ConfiguredMember } from '../../../common/model/raft-log.js';
-import { closeClient } from '../../../common/rpc/dedicated-channel.js';
 import { resolveHostPort } from '../address-resolution.js';
 import type { PeerAuthenticator } from '../peer-auth.js';
-import {
-  dialPeer,
-  type ForwardRequestMessage,
-  PEER_SERVICE,
-  toPeerCallError,
-} from './peer-service.js';
+import { PeerChannel } from './peer-channel.js';
+import { type ForwardRequestMessage, PEER_SERVICE } from './peer-service.js';
 
 const CHANNEL_OPTIONS = {
   // The web UI and rollouts query more often than this.
@@ -29,7 +24,7 @@ const CHANNEL_OPTIONS = {
 export class ForwardingChannel {
   readonly #peer: ConfiguredMember;
   readonly #authenticator: PeerAuthenticator;
-  #client: Promise<Client> | undefined;
+  #channel: Promise<PeerChannel> | undefined;
 
   constructor(peer: ConfiguredMember, authenticator: PeerAuthenticator) {
     this.#peer = peer;
@@ -42,8 +37,8 @@ export class ForwardingChannel {
    */
   forward(request: ForwardRequestMessage, timeoutMs: number): Promise<Uint8Array> {
     const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.Forward;
-    this.#client ??= this.#dial();
-    const pendingClient = this.#client;
+    this.#channel ??= this.#dial();
+    const pendingChannel = this.#channel;
     return new Promise((resolve, reject) => {
       let call: ClientUnaryCall | undefined;
       let isTimedOut = false;
@@ -54,13 +49,13 @@ export class ForwardingChannel {
       });
       const fail = (error: unknown, isConnectFailure: boolean): void => {
         cancelTimeout();
-        // Discard a client that could not connect, because it would fail calls during its backoff.
-        if (isConnectFailure && this.#client === pendingClient) this.disconnect();
+        // Discard a channel that could not connect, because it would fail calls during its backoff.
+        if (isConnectFailure && this.#channel === pendingChannel) this.disconnect();
         reject(error);
       };
-      const send = (client: Client): void => {
+      const send = (channel: PeerChannel): void => {
         if (isTimedOut) return;
-        call = client.makeUnaryRequest(
+        call = channel.client.makeUnaryRequest(
           path,
           requestSerialize,
           responseDeserialize,
@@ -68,26 +63,27 @@ export class ForwardingChannel {
           (error, message) => {
             cancelTimeout();
             if (error === null) return resolve(message!.response);
-            const state = client.getChannel().getConnectivityState(false);
-            const isConnectFailure = state === connectivityState.TRANSIENT_FAILURE;
-            fail(toPeerCallError(this.#peer.peerAddress, error), isConnectFailure);
+            fail(channel.toCallError(error), channel.hasConnectFailed);
           },
         );
       };
-      pendingClient.then(send).catch((error: unknown) => fail(error, true));
+      pendingChannel.then(send).catch((error: unknown) => fail(error, true));
     });
   }
 
   /** Closes the connection once its calls have ended. The next request resolves and dials again. */
   disconnect(): void {
-    void this.#client?.then(closeClient, () => {});
-    this.#client = undefined;
+    void this.#channel?.then(
+      (channel) => channel.close(),
+      () => {},
+    );
+    this.#channel = undefined;
   }
 
-  async #dial(): Promise<Client> {
+  async #dial(): Promise<PeerChannel> {
     const { peerAddress: address, name: expectedName } = this.#peer;
     const resolvedAddress = await resolveHostPort(address);
-    return dialPeer(
+    return new PeerChannel(
       { address, resolvedAddress, authenticator: this.#authenticator, expectedName },
       CHANNEL_OPTIONS,
     );

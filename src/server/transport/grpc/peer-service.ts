@@ -1,35 +1,25 @@
-/**
- * gRPC definitions for the infrequent member-to-member calls: method paths, codecs and channel
- * options.
- */
+/** The infrequent member-to-member calls over gRPC: their messages, callers and handlers. */
 
 import { once } from 'node:events';
 import {
-  CallCredentials,
-  ChannelCredentials,
-  type ChannelOptions,
-  type Client,
-  credentials,
   type MethodDefinition,
   type ServerWritableStream,
   type ServiceError,
   type sendUnaryData,
   status,
 } from '@grpc/grpc-js';
-import type { HostPort } from '../../../common/lib/net/address.js';
-import { formatHostPort } from '../../../common/lib/net/address.js';
 import { startResponseTimeout } from '../../../common/lib/time/system-clock.js';
 import { type ClusterEpoch, epochFromParts } from '../../../common/model/cluster-epoch.js';
 import { RollcallError } from '../../../common/model/errors.js';
 import { asIndex, asTerm, type MemberId } from '../../../common/model/id-types.js';
 import type { ForwardedRequest, PeerProtocolRange } from '../../../common/model/peer-messages.js';
-import { closeClient, openClient } from '../../../common/rpc/dedicated-channel.js';
 import { loadSchema } from '../../../common/rpc/protobuf-schema.js';
 import { resolveHostPort } from '../address-resolution.js';
-import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX, PEER_WINDOW_BYTES } from '../limits.js';
+import { PEER_CHUNK_BYTES } from '../limits.js';
 import { asUint8Array } from '../link/frame.js';
 import type { PeerAuthenticator } from '../peer-auth.js';
 import type { CheckpointChunk, CheckpointRequest } from '../transport.js';
+import { type DialOptions, PeerChannel } from './peer-channel.js';
 
 /**
  * The cluster epoch, which identifies the cluster's history, as it appears in peer messages: the
@@ -130,90 +120,6 @@ type PeerMethods = {
 export const PEER_SERVICE =
   loadSchema('rollcall.peer.v1').service<PeerMethods>('rollcall.peer.v1.Peer');
 
-/** Maximum gRPC message size: a full frame or chunk of rows, plus headroom for the envelope. */
-const MESSAGE_BYTES_MAX = PEER_FRAME_BYTES_MAX + 64 * 1024;
-
-export const COMMON_OPTIONS: ChannelOptions = {
-  'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
-  'grpc.max_send_message_length': MESSAGE_BYTES_MAX,
-  'grpc-node.flow_control_window': PEER_WINDOW_BYTES,
-  'grpc.enable_channelz': 0,
-};
-
-const CLIENT_OPTIONS: ChannelOptions = {
-  ...COMMON_OPTIONS,
-  // Disable the retry buffer, so that the write callback fires only when a frame has actually been
-  // sent.
-  'grpc.enable_retries': 0,
-  'grpc.per_rpc_retry_buffer_size': 0,
-};
-
-interface DialOptions {
-  /** HOST:PORT as configured. Used as the gRPC authority and as the name that TLS would verify. */
-  readonly address: string;
-  /** The IP address and port that `address` resolved to. */
-  readonly resolvedAddress: HostPort;
-  /** Set if the cluster requires peer authentication. */
-  readonly authenticator?: PeerAuthenticator | undefined;
-  /** Name of the member that must respond. If omitted, any member is accepted. */
-  readonly expectedName?: string;
-}
-
-/** Creates a gRPC client with a dedicated connection. The caller must close it. */
-export function dialPeer(dial: DialOptions, options: ChannelOptions = {}): Client {
-  const { authenticator, expectedName } = dial;
-  const channelCredentials =
-    authenticator === undefined
-      ? credentials.createInsecure()
-      : new PeerAuthCredentials(authenticator, expectedName);
-  const { host, port } = dial.resolvedAddress;
-  return openClient(formatHostPort(host, port), channelCredentials, {
-    ...CLIENT_OPTIONS,
-    'grpc.default_authority': dial.address,
-    ...options,
-  });
-}
-
-type Connector = ReturnType<ChannelCredentials['_createSecureConnector']>;
-
-/**
- * Channel credentials that run mutual peer authentication before the first byte of HTTP/2. They use
- * the same hook through which grpc-js's own credentials take over a new connection.
- */
-class PeerAuthCredentials extends ChannelCredentials {
-  readonly #authenticator: PeerAuthenticator;
-  readonly #expectedName: string | undefined;
-
-  /** `expectedName` is the name of the member that must respond, if known. */
-  constructor(authenticator: PeerAuthenticator, expectedName: string | undefined) {
-    super();
-    this.#authenticator = authenticator;
-    this.#expectedName = expectedName;
-  }
-
-  override _isSecure(): boolean {
-    return false;
-  }
-
-  override _equals(other: ChannelCredentials): boolean {
-    return other === this;
-  }
-
-  override _createSecureConnector(): Connector {
-    return {
-      connect: async (connection) => {
-        const { socket } = await this.#authenticator.dial(connection, {
-          expectedName: this.#expectedName,
-        });
-        return { socket, secure: false };
-      },
-      waitForReady: () => Promise.resolve(),
-      getCallCredentials: () => CallCredentials.createEmpty(),
-      destroy: () => {},
-    };
-  }
-}
-
 /** A single unary call to one member, made on a dedicated connection. */
 export interface PeerUnaryCall<Request, Response> {
   readonly address: string;
@@ -225,12 +131,6 @@ export interface PeerUnaryCall<Request, Response> {
   readonly expectedName?: string;
 }
 
-/** Extracts the underlying reason from the connection error text of grpc-js. */
-const CONNECTION_ERROR_PATTERN =
-  /^No connection established\. Last error: (?:Error: )?(.*)\. Resolution note: $/s;
-
-const WRONG_PORT_MESSAGE = 'this is not a peer port (the default peer port is 8656)';
-
 /**
  * Makes one unary call to a peer. Rejects with UNAVAILABLE on any failure; use `isDeadlineExceeded`
  * to detect a timeout.
@@ -240,7 +140,7 @@ export async function callPeerOnce<Request, Response>(
 ): Promise<Response> {
   const { address, method, request, timeoutMs, authenticator, expectedName } = call;
   const resolvedAddress = await resolveHostPort(address);
-  const client = dialPeer({
+  const channel = new PeerChannel({
     address,
     resolvedAddress,
     authenticator,
@@ -249,7 +149,7 @@ export async function callPeerOnce<Request, Response>(
   const deadline = Date.now() + timeoutMs;
   const { path, requestSerialize, responseDeserialize } = method;
   const pendingResponse = new Promise<Response>((resolve, reject) => {
-    client.makeUnaryRequest(
+    channel.client.makeUnaryRequest(
       path,
       requestSerialize,
       responseDeserialize,
@@ -261,24 +161,10 @@ export async function callPeerOnce<Request, Response>(
   try {
     return await pendingResponse;
   } catch (cause) {
-    throw toPeerCallError(address, cause as ServiceError);
+    throw channel.toCallError(cause as ServiceError);
   } finally {
-    closeClient(client);
+    channel.close();
   }
-}
-
-/** Converts the error of a call to the peer at `address`. The code is always UNAVAILABLE. */
-export function toPeerCallError(address: string, cause: ServiceError): RollcallError {
-  const reason = describeCallError(cause).replace(`${address} `, '');
-  return new RollcallError('UNAVAILABLE', `${address}: ${reason}`, { cause });
-}
-
-function describeCallError({ code, details }: ServiceError): string {
-  const reason = CONNECTION_ERROR_PATTERN.exec(details)?.[1] ?? details;
-  // These errors mean that the address is not a peer port: it is a member's client port, or a port
-  // without HTTP/2 such as the metrics port.
-  const isWrongPort = code === status.UNIMPLEMENTED || reason.startsWith('Protocol error');
-  return isWrongPort ? WRONG_PORT_MESSAGE : reason;
 }
 
 export const isDeadlineExceeded = (error: unknown): boolean =>
@@ -338,9 +224,9 @@ interface FetchOptions {
  * RollcallError UNAVAILABLE.
  */
 export async function* fetchChunks(options: FetchOptions): AsyncGenerator<CheckpointChunk> {
-  const client = dialPeer(options.dial);
+  const channel = new PeerChannel(options.dial);
   const { path, requestSerialize, responseDeserialize } = PEER_SERVICE.FetchCheckpoint;
-  const call = client.makeServerStreamRequest(
+  const call = channel.client.makeServerStreamRequest(
     path,
     requestSerialize,
     responseDeserialize,
@@ -361,12 +247,12 @@ export async function* fetchChunks(options: FetchOptions): AsyncGenerator<Checkp
     }
     throw new RollcallError('UNAVAILABLE', 'the transfer ended before its last chunk');
   } catch (error) {
-    throw toTransferError(error);
+    throw toTransferError(error, channel);
   } finally {
     cancelTimeout();
     options.signal.removeEventListener('abort', stop);
     call.cancel();
-    closeClient(client);
+    channel.close();
   }
 }
 
@@ -386,9 +272,9 @@ function toChunk({ meta, rows, partial, done }: ChunkMessage): CheckpointChunk {
   return meta.length > 0 ? { ...chunk, meta: asUint8Array(meta) } : chunk;
 }
 
-function toTransferError(error: unknown): Error {
+function toTransferError(error: unknown, channel: PeerChannel): Error {
   if (error instanceof RollcallError) return error;
-  const reason = (error as ServiceError).details ?? String(error);
+  const reason = channel.describeError(error as ServiceError);
   return new RollcallError('UNAVAILABLE', `checkpoint transfer failed: ${reason}`, {
     cause: error,
   });

@@ -12,7 +12,8 @@ import { parseHostPort } from '../../../../src/common/lib/net/address.js';
 import { initialEpoch } from '../../../../src/common/model/cluster-epoch.js';
 import { asClusterId } from '../../../../src/common/model/id-types.js';
 import type { PeerHello } from '../../../../src/common/model/peer-messages.js';
-import { dialPeer, PEER_SERVICE } from '../../../../src/server/transport/grpc/peer-service.js';
+import { PeerChannel } from '../../../../src/server/transport/grpc/peer-channel.js';
+import { PEER_SERVICE } from '../../../../src/server/transport/grpc/peer-service.js';
 import type { CloseReason } from '../../../../src/server/transport/link/frame.js';
 import {
   createSocketTransport,
@@ -134,7 +135,7 @@ describe('the peer port', () => {
       afterKey: new Uint8Array(),
     };
     const { address } = transport;
-    const client = dialPeer({ address, resolvedAddress: parseHostPort(address)! });
+    const { client } = new PeerChannel({ address, resolvedAddress: parseHostPort(address)! });
     onTestFinished(() => client.close());
     const call = client.makeServerStreamRequest(
       path,
@@ -166,7 +167,7 @@ describe('the peer port', () => {
       initialMembers: Array(100).fill(initialMember),
     };
     const { address } = transport;
-    const client = dialPeer({ address, resolvedAddress: parseHostPort(address)! });
+    const { client } = new PeerChannel({ address, resolvedAddress: parseHostPort(address)! });
     onTestFinished(() => client.close());
     const error = await new Promise<ServiceError | null>((resolve) =>
       client.makeUnaryRequest(
