@@ -1,7 +1,5 @@
 /** Converts a lag to and from the messages that name its service and its scope in one string. */
 import { POLLER_IDLE_TIMEOUT_MS } from '../model/limits.js';
-import { extractNamespaceRoot, qualifyName } from '../model/namespace.js';
-import type { PollerDelay } from '../model/peer-messages.js';
 import type { Lag } from '../model/reader-lag.js';
 
 export interface PollInterval {
@@ -39,17 +37,4 @@ export function fromPollInterval(
     ttlMs: ttlMs || POLLER_IDLE_TIMEOUT_MS,
     reader: reader || 'a polling client',
   };
-}
-
-export function toPollerDelays(lag: Lag): PollerDelay[] {
-  return toPollIntervals(lag).map(({ service }) => ({
-    service: qualifyName(lag.root, service),
-    needsMs: lag.lagMs,
-  }));
-}
-
-export function fromPollerDelay({ service, needsMs }: PollerDelay): Lag {
-  const name = service.slice(service.indexOf('/') + 1);
-  const poll = { service: name, intervalMs: needsMs, ttlMs: 0, isLocal: false, reader: '' };
-  return fromPollInterval(poll, extractNamespaceRoot(service));
 }

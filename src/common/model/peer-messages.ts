@@ -246,14 +246,14 @@ export interface MemberStatus extends MemberDescription, DiskStatus {
   readonly appliedIndex: Index;
   /** The newest cluster version that the member's build can read and write. */
   readonly maxSupportedVersion: number;
-  /** The part of `readerLags` that members of 0.1 exchange. */
+  /** Reserved: peer protocol version 9 has this list, which members send empty and never read. */
   readonly slowReaders: readonly PollerDelay[];
   /**
    * Recent request and failure counts per service, from which members compute service health. At
    * most CALL_COUNTS_SHARED_MAX entries.
    */
   readonly callCounts: readonly CallCount[];
-  /** The longest lags that the member knows of. A member of 0.1 sends none. */
+  /** The longest lags that the member knows of. A link rejects a status without them. */
   readonly readerLags?: readonly Lag[] | undefined;
 }
 
@@ -265,14 +265,9 @@ export interface CallCount {
   readonly failures: number;
 }
 
-/**
- * The propagation delay of the clients that poll a service through one of a member's protocol
- * adapters.
- */
+/** An item of the reserved list `slowReaders`. */
 export interface PollerDelay {
-  /** The polled service's qualified name. An empty name covers all services of its namespace. */
   readonly service: string;
-  /** The time after which the slowest polling client has seen a change, in milliseconds. */
   readonly needsMs: number;
 }
 

@@ -9,7 +9,6 @@
  */
 
 import { ClientMemory } from '../../common/admission/client-memory.js';
-import { fromPollerDelay, toPollerDelays } from '../../common/codec/poll-interval.js';
 import { unreachable } from '../../common/lib/assert.js';
 import type { Clock } from '../../common/lib/environment.js';
 import type { CommandBody } from '../../common/model/command.js';
@@ -138,7 +137,6 @@ export class Core {
   status(): MemberStatus {
     const { self, tuning, describeSelf } = this.#options;
     const { term, commitIndex } = this.raft;
-    const readerLags = this.parts.clients.drainWaits.listShared();
     return {
       type: 'status',
       time: this.parts.clocks.now(),
@@ -154,8 +152,8 @@ export class Core {
       commitIndex,
       appliedIndex: this.tree.revision,
       maxSupportedVersion: tuning.maxSupportedVersion,
-      slowReaders: readerLags.flatMap(toPollerDelays),
-      readerLags,
+      slowReaders: [],
+      readerLags: this.parts.clients.drainWaits.listShared(),
       callCounts: this.parts.clients.callCounts.shared,
       ...describeSelf(),
       ...this.parts.disks.own,
@@ -595,8 +593,7 @@ export class Core {
         return this.parts.rollouts.handleReply(from, message);
       case 'status':
         raft.setHasReaders(from, message.hasClients);
-        for (const lag of message.readerLags ?? message.slowReaders.map(fromPollerDelay))
-          this.parts.clients.drainWaits.merge(lag);
+        for (const lag of message.readerLags ?? []) this.parts.clients.drainWaits.merge(lag);
         return peers.recordStatus(from, message, this.#nowMs);
       case 'digest':
         return integrity.onDigestReport(from, message);

@@ -226,9 +226,23 @@ export class LinkReader {
   #handleMessages(payload: Uint8Array): string | undefined {
     const messages = decodePeerMessages(payload);
     if (messages === undefined) return 'malformed messages frame';
-    this.#handler.messages(messages);
-    return undefined;
+    const releaseError = validateSenderRelease(messages);
+    if (releaseError === undefined) this.#handler.messages(messages);
+    return releaseError;
   }
+}
+
+/**
+ * Returns an error for a member from before 0.2.0, beside which a drain would not wait for all
+ * pollers. Its hello has the same peer protocol version as that of 0.2.0, so only its status
+ * identifies it.
+ */
+function validateSenderRelease(messages: readonly PeerMessage[]): string | undefined {
+  for (const message of messages) {
+    if (message.type === 'status' && message.readerLags === undefined)
+      return `${message.name} runs ${message.version}, which cannot run beside this release: upgrade all members to 0.2.0 first`;
+  }
+  return undefined;
 }
 
 interface FrameSink {

@@ -19,6 +19,7 @@ import {
   createSocketTransport,
   type SocketTransport,
 } from '../../../../src/server/transport/socket-transport.js';
+import { mentioning } from '../../../support/assertions/errors.js';
 import {
   CLUSTER,
   forward,
@@ -28,6 +29,7 @@ import {
 } from '../../../support/contract/transport.js';
 import { helloFrame, messageFrames, RawLink } from '../../../support/transport/raw-link.js';
 import { silentLogger } from '../../../support/transport/support.js';
+import { STATUS } from '../../../unit/common/codec/golden/peer-examples.js';
 
 let transport: SocketTransport;
 let recorder: Recorder;
@@ -75,6 +77,16 @@ describe('the peer port', () => {
     expect(end.reason).toMatchSnapshot();
     expect(recorder.received).toEqual([]);
     expect(recorder.connects).toEqual([]);
+  });
+
+  it('the peer port accepts the status of 0.2.0, and rejects that of 0.1.0 with a hint', async () => {
+    transport.start(recorder);
+    const oldStatus = { type: 'status', ...STATUS } as const;
+    const status = { ...oldStatus, version: '0.2.0', readerLags: [] };
+    const frames = [status, oldStatus].flatMap((message) => messageFrames([message]));
+    const end = await sendFrames([createHello({}), ...frames]);
+    expect(end).toEqual({ isRefused: true, reason: mentioning('r1 runs 0.1.0', '0.2.0') });
+    expect(recorder.received).toHaveLength(1);
   });
 
   it('the peer port rejects messages that are sent before the handshake (hello)', async () => {

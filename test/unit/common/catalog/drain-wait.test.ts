@@ -8,7 +8,7 @@ import {
 } from '../../../../src/common/catalog/drain-wait.js';
 import { POLLERS_MAX } from '../../../../src/common/catalog/lag-meter.js';
 import { LAGGING_SERVICES_MAX } from '../../../../src/common/catalog/lag-table.js';
-import { fromPollerDelay, toPollerDelays } from '../../../../src/common/codec/poll-interval.js';
+import { fromPollInterval, toPollIntervals } from '../../../../src/common/codec/poll-interval.js';
 import { toNamespaceRoot } from '../../../../src/common/model/namespace.js';
 import { ROOT } from '../../../../src/common/model/path.js';
 import { createLag } from '../../../support/builders/lag.js';
@@ -127,15 +127,15 @@ test('beyond its limits, a member waits longer, not shorter', () => {
   expect(getWaitMs()).toBe(250);
 });
 
-test('members of 0.1 exchange the service, the namespace and the scope of a lag', () => {
+test('a poll report carries the service and the scope of a lag', () => {
   const root = toNamespaceRoot('blue');
-  const delays = toPollerDelays(createLag({ root, scope: 'named' }));
-  expect(delays.map(({ service }) => service)).toEqual([`${root}/web`, `${root}/web@*`]);
-  expect(delays.map(fromPollerDelay)).toMatchObject([
+  const polls = toPollIntervals(createLag({ root, scope: 'named' }));
+  expect(polls.map(({ service }) => service)).toEqual(['web', 'web@*']);
+  expect(polls.map((poll) => fromPollInterval(poll, root))).toMatchObject([
     { root, service: 'web', scope: 'default' },
     { root, service: 'web', scope: 'named' },
   ]);
-  expect(fromPollerDelay({ service: '', needsMs: 1 })).toMatchObject({
+  expect(fromPollInterval({ ...polls[0]!, service: '' }, ROOT)).toMatchObject({
     root: ROOT,
     service: undefined,
   });

@@ -114,7 +114,7 @@ const RAFT_MESSAGES: Examples<RaftMessage> = {
   commit: { plain: { ...HEADER, index: asIndex(1), indexTerm: asTerm(2) } },
 };
 
-const STATUS: Omit<MemberStatus, 'type'> = {
+export const STATUS: Omit<MemberStatus, 'type'> = {
   ...MEMBER,
   time: TIME,
   wallMs: 1_700_000_000_000,
@@ -186,6 +186,13 @@ export const PEER_MESSAGES = flatten<PeerMessage>({
     ...eachOf(PEER_AUTH_MODES, (peerAuth) => ({ ...STATUS, peerAuth })),
     ...eachOf(STATUS_FLAGS, (flag) => ({ ...STATUS, [flag]: true })),
     stalled: { ...STATUS, disk: 'stalled' },
+    readerLags: {
+      ...STATUS,
+      slowReaders: [],
+      readerLags: [
+        { root: '', service: 'web', scope: 'named', lagMs: 13, ttlMs: 16, reader: 'dns' },
+      ],
+    },
   },
   digest: { plain: { format: 1, revision: asRevision(2), digest: '0123456789abcdef' } },
   membership: {
