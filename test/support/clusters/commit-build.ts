@@ -10,10 +10,10 @@ import { promisify } from 'node:util';
 import { root } from '../../../scripts/staleness.mjs';
 import type * as Sdk from '../../../src/client/index.js';
 
-/** The commit of the latest release, 0.1.0. */
-export const RELEASE_COMMIT = '33948b1cc';
+/** The commit of the latest release, 0.2.0. */
+export const RELEASE_COMMIT = 'de65d6e45';
 /** Its cluster version. */
-export const RELEASE_VERSION = 13;
+export const RELEASE_VERSION = 14;
 
 export interface Build {
   /** The root of its checkout, which is also its package. */
