@@ -39,6 +39,14 @@ export function toJson(value: unknown) {
   return JSON.parse(JSON.stringify(value, replace));
 }
 
+/** Selects fields by name. A missing one fails, because JSON would drop it from both sides. */
+export function pick(object: object, ...names: string[]) {
+  for (const name of names) expect(object[name], `the field ${name}`).toBeDefined();
+  return Object.fromEntries(names.map((name) => [name, object[name]]));
+}
+
+const pickValues = (object: object, ...names: string[]) => Object.values(pick(object, ...names));
+
 async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = [];
   for await (const item of items) list.push(item);
@@ -66,16 +74,16 @@ async function readNamespace(client: Client, names: readonly string[]) {
       return { settings, release, instances, departures: await admin.departures(service) };
     }),
     overrides: await admin.overrides(),
-    hosts: await mapByName(names, async (name) => (await admin.host(`${name}-host`))?.drain),
-    quotas: (await admin.quotas()).map(({ path, maxNodes, maxBytes }) => [
-      path,
-      maxNodes,
-      maxBytes,
-    ]),
+    hosts: await mapByName(
+      names,
+      async (name) => pick((await admin.host(`${name}-host`))!, 'drain').drain,
+    ),
+    quotas: (await admin.quotas()).map((it) => pickValues(it, 'path', 'maxNodes', 'maxBytes')),
     rules: await admin.access.rules(),
-    links: (await admin.regions()).links.map(({ region, endpoints, services }) => {
-      return { region, endpoints, services };
-    }),
+    links: (await admin.regions()).links.map((link) => ({
+      ...pick(link, 'region', 'endpoints'),
+      imports: link.imports.map((it) => pick(it, 'service')),
+    })),
     // A restore adds its own entry.
     audit: (await collect(admin.audit())).filter(({ reason }) => reason?.startsWith('fixture')),
   };
@@ -103,17 +111,17 @@ export async function readCluster({ sdk }: Build, { endpoints, consulPort, token
   return toJson({
     namespaces: { '': await readNamespace(client, NAMES), ...namespaces },
     namespaceNames: (await client.admin.namespaces()).map(({ name }) => name),
-    storageLimit: (await client.status()).storage?.limitBytes,
+    storageLimit: pick((await client.status()).storage!, 'limitBytes').limitBytes,
     consul,
   });
 }
 
 /** Picks what a Consul client has registered. The other fields are derived for each response. */
 function toConsulFields({ Node, Service, Checks }) {
-  const { ID, Port, Tags, Meta, Weights } = Service;
   const Address = Service.Address || Node.Address;
-  const checks = Checks.map(({ CheckID, Status, Notes }) => [CheckID, Status, Notes]);
-  return { node: Node.Node, ID, Address, Port, Tags, Meta, Weights, checks };
+  const checks = Checks.map((it) => pickValues(it, 'CheckID', 'Status', 'Notes'));
+  const fields = { ...Service, node: Node.Node, Address, checks };
+  return pick(fields, 'node', 'ID', 'Address', 'Port', 'Tags', 'Meta', 'Weights', 'checks');
 }
 
 /** Reads what an agent keeps in its data directory: its ID, its registrations and its cache. */
@@ -123,14 +131,8 @@ export async function readAgent(port: number) {
   );
   const checks = Object.values<Record<string, unknown>>(await callConsul(port, 'agent/checks'));
   return toJson({
-    services: registered.map(({ ID, Service, Port, Tags, Meta }) => [
-      ID,
-      Service,
-      Port,
-      Tags,
-      Meta,
-    ]),
-    checks: checks.map(({ CheckID, ServiceID, Notes }) => [CheckID, ServiceID, Notes]).sort(),
+    services: registered.map((it) => pickValues(it, 'ID', 'Service', 'Port', 'Tags', 'Meta')),
+    checks: checks.map((it) => pickValues(it, 'CheckID', 'ServiceID', 'Notes')).sort(),
     cached: await mapByName(CACHED_SERVICES, async (service) =>
       (await callConsul(port, `health/service/${service}?${MONITOR_QUERY}`)).map(toConsulFields),
     ),

@@ -12,17 +12,18 @@ import { root } from '../../../../scripts/staleness.mjs';
 import { AgentProcess } from '../../../support/agent/process.js';
 import { errorWith } from '../../../support/assertions/errors.js';
 import { connect } from '../../../support/client/connect.js';
-import { buildCommit, loadBuild } from '../../../support/clusters/commit-build.js';
+import { buildCommit, loadBuild, RELEASE_VERSION } from '../../../support/clusters/commit-build.js';
 import { MAIN, ProcessCluster } from '../../../support/clusters/processes.js';
 import { freePorts } from '../../../support/network/ports.js';
 import { temporaryDirectory } from '../../../support/runner/temporary-directory.js';
-import { NAMES, readAgent, readCluster, readViews } from './contents.js';
+import { NAMES, pick, readAgent, readCluster, readViews } from './contents.js';
 import { renameVersion12 } from './version-12-names.js';
 import { writeFixture } from './write-fixture.js';
 
 const FIXTURES = [
   { version: 12, commit: '63fdc8373' },
   { version: 13, commit: '33948b1cc' },
+  { version: 14, commit: 'de65d6e45' },
 ];
 const CLUSTER = { members: 1, consul: true };
 const CURRENT = loadBuild(root);
@@ -40,6 +41,9 @@ describe.each(FIXTURES)('cluster version $version', ({ version, commit }) => {
 
   function readExpected() {
     const json = JSON.parse(String(gunzipSync(readFileSync(join(directory, 'expected.json.gz')))));
+    // These records lack the services that `write-fixture.ts` gives each link.
+    if (version < 14)
+      for (const link of json.cluster.namespaces[''].links) link.imports = [{ service: 'remote' }];
     return version === 12 ? renameVersion12(json) : json;
   }
 
@@ -49,19 +53,19 @@ describe.each(FIXTURES)('cluster version $version', ({ version, commit }) => {
     return cwd;
   }
 
-  /** A later build may add fields, so objects match by the recorded ones. Lists match in full. */
+  /** A field on only one side fails, so `readExpected` must state each one that a build adds. */
   async function expectContents(
     cluster: ProcessCluster,
-    { isRestored = false } = {},
+    { isRestored = false, record = readExpected() } = {},
   ): Promise<void> {
     await cluster.startAll();
     const { endpoints } = cluster;
-    const { token, cluster: expected } = readExpected();
+    const { token, cluster: expected } = record;
     // Consul's API notes on the check that a restored instance is unconfirmed.
     if (isRestored)
       for (const name of NAMES) expected.consul[name].services[0].checks[0][2] = 'suspect';
     const { consulPort } = cluster.member('r1');
-    expect(await readCluster(CURRENT, { endpoints, consulPort, token })).toMatchObject(expected);
+    expect(await readCluster(CURRENT, { endpoints, consulPort, token })).toEqual(expected);
 
     await using anonymous = connect(endpoints);
     await expect(anonymous.get('/config/logged')).rejects.toEqual(errorWith('DENIED'));
@@ -115,6 +119,28 @@ describe.each(FIXTURES)('cluster version $version', ({ version, commit }) => {
       await expectContents(cluster);
     });
 
+  if (version === RELEASE_VERSION) {
+    test('the comparison fails for a build that loses the imports of a link', async () => {
+      const file = 'server/member/queries/region-queries.js';
+      const changes = [{ file, line: /\.\.\.link, imports/, replacement: '...link, imports: []' }];
+      const cluster = await ProcessCluster.create({ ...CLUSTER, launch: { changes } });
+      extract('data', cluster.member('r1').dataDir);
+      await expect(expectContents(cluster)).rejects.toMatchObject({
+        actual: { namespaces: { '': { links: [{ imports: [] }, { imports: [] }] } } },
+      });
+    });
+
+    test('the comparison fails for a field that the record lacks, or that no side has', async () => {
+      const record = readExpected();
+      const [link] = record.cluster.namespaces[''].links;
+      expect(() => pick(link, 'services')).toThrow('the field services');
+      delete link.imports;
+      const cluster = await ProcessCluster.create(CLUSTER);
+      extract('data', cluster.member('r1').dataDir);
+      await expect(expectContents(cluster, { record })).rejects.toThrow('to deeply equal');
+    });
+  }
+
   test('an agent without a cluster serves the registrations and the cache in its files', async () => {
     const agent = new AgentProcess(await createDeadEndpoints());
     extract('agent', agent.dataDir);
@@ -127,6 +153,6 @@ describe.each(FIXTURES)('cluster version $version', ({ version, commit }) => {
   test('the SDK without a cluster serves the instances and the splits in its disk cache', async () => {
     const cacheDir = extract('cache', temporaryDirectory());
     const views = await readViews(CURRENT, await createDeadEndpoints(), cacheDir);
-    expect(views).toMatchObject(readExpected().views);
+    expect(views).toEqual(readExpected().views);
   });
 });

@@ -2,6 +2,10 @@
  * Rewrites what a build of cluster version 12 has read into the names of today's SDK. It shares no
  * code with the conversion that it checks.
  */
+import { expect } from 'vitest';
+
+/** The fields that version 12 did not have, and that the conversion derives. */
+const DERIVED = { revision: expect.any(Number), version: expect.any(Number) };
 
 function renameSettings({ fields: oldFields, ...settings }) {
   const entries = Object.entries<string>(oldFields);
@@ -12,6 +16,7 @@ function renameSettings({ fields: oldFields, ...settings }) {
   const toVersion = (text: string) => ({ tag: text.split('=')[0], value: text.split('=')[1] });
   const { baseline: _, ...rollout } = JSON.parse(oldFields.rollout ?? '{}');
   const release = {
+    ...DERIVED,
     ...(oldFields.requireRollout && { approved: toVersion(oldFields.requireRollout) }),
     ...(oldFields.rollout && { rollout }),
     ...(oldFields['split.tag'] && {
@@ -33,10 +38,12 @@ export function renameVersion12(expected) {
     for (const override of namespace.overrides! as { action: string }[])
       if (override.action === 'deregister') override.action = 'block';
     for (const rule of namespace.rules! as Record<string, string>[])
-      if (rule.kind === 'issuer') rule.signInPrompt = rule.name === 'logged' ? 'consent' : '';
+      rule.signInPrompt = rule.kind === 'issuer' && rule.name === 'logged' ? 'consent' : '';
   }
   for (const view of Object.values<{ settings: never }>(expected.views)) {
     const { settings, release } = renameSettings(view.settings);
+    // The SDK, unlike the admin API, returns a rollout with its baseline.
+    if (release.rollout) release.rollout.baseline = expect.any(Object);
     Object.assign(view, { settings: { ...settings, release } });
   }
   return expected;
