@@ -6,6 +6,8 @@ describe.each(['agent', 'SDK', 'member'] as const)('a check that the %s runs', (
   test('runs at once after an undrain, and the instance is DOWN until it has passed', async () => {
     const { client, server, read, readState, runners, register } = await setUp();
     const id = await register(runners[runner]);
+    // The SDK's check begins while its instance is STARTING, so its first interval is short.
+    if (runner === 'SDK') await expect.poll(() => server.respondedProbes, WAIT).toBe(2);
     const cycle = async (probeCount: number) => {
       await client.admin.drain('web', id);
       await client.admin.undrain('web', id);

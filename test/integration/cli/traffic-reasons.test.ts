@@ -142,7 +142,10 @@ it('`rollcall split` needs --force to move the traffic to a version that would f
 
 it('no hint replaces a rollout with a manual split, which has no automatic rollback', async () => {
   await register('b', { tags: { version: '8' } });
-  await rollcall('rollout start web version=8 --detach');
+  // The rollout stays at 0 %, because one instance is too few for its first step.
+  for (const id of ['c', 'd', 'e']) await register(id);
+  await rollcall('rollout start web version=8 --steps 90,100 --detach');
+  await harness.time.advance(3_000);
   expect((await explain('b'))!.hints.join()).toContain('`rollcall rollout wait web`');
   await rollcall('rollout undo web --force');
   expect((await explain('b'))!.hints).toEqual(['run `rollcall rollout start web version=8`']);

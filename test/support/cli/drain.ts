@@ -14,7 +14,7 @@ import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 export const WAIT = { timeout: WAIT_TIMEOUT_MS, interval: 10 };
 const HOUR_MS = 3_600_000;
 
-/** Starts a cluster with web/b, and the server of web/a. No check of it is due within a test. */
+/** Starts a cluster with web/b, and the server of web/a. Its checks have an interval of an hour. */
 export async function setUp() {
   const harness = await Harness.start({
     checkNetworks: '127.0.0.1',
@@ -28,12 +28,13 @@ export async function setUp() {
     /** While it is undefined, probes wait in `held`. */
     status: 200 as number | undefined,
     held: [] as ServerResponse[],
+    respondedProbes: 0,
     onCommand: async () => {},
   };
   const port = await serveHttp(({ url }, response) => {
     if (url === '/command') void server.onCommand().then(() => response.end());
     else if (server.status === undefined) server.held.push(response);
-    else response.writeHead(server.status).end();
+    else response.writeHead(server.status).end(() => server.respondedProbes++);
   });
   const read = async () => (await client.instances('web')).instances.find((it) => it.port === port);
   const readState = async () => (await read())?.state;
