@@ -112,10 +112,10 @@ describe('the repository', () => {
     expect(findImportCycles(src)).toEqual([]);
   });
 
-  test('src has eight directories', () => {
+  test('src has nine directories', () => {
     const names = new Set(listFiles('src').map((path: string) => path.split('/')[1]));
     expect([...names].sort()).toEqual(Object.keys(DIRECTORY_RULES).sort());
-    expect(names.size).toBe(8);
+    expect(names.size).toBe(9);
   });
 
   test.each(['unit', 'protocol', 'integration'])(
