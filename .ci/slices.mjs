@@ -1,7 +1,7 @@
 /**
  * The slices of the test suite, and the tools that each needs. A slice is a directory of slow tests,
- * which `.ci/run` runs only if it is named. `node .ci/slices.mjs [SLICE...]` prints two lines for
- * that script: the Debian packages and the PyPI packages of the slices.
+ * which `.ci/run` runs only if it is named. `node .ci/slices.mjs [SLICE...|--release]` prints two
+ * lines for that script: the Debian packages and the PyPI packages of the slices.
  */
 import { fileURLToPath } from 'node:url';
 
@@ -39,9 +39,8 @@ const ZOOKEEPER = [
 
 /**
  * The slices by their directory under test/. `.ci/run` always installs the packages of e2e/core.
- * `npm run test:all` leaves the slices with `isReleaseOnly` to `npm run test:release`.
  *
- * @type {Record<string, { debian?: string[], pypi?: string[], isReleaseOnly?: boolean }>}
+ * @type {Record<string, { debian?: string[], pypi?: string[] }>}
  */
 export const SLICES = {
   'e2e/agent': {},
@@ -128,14 +127,13 @@ export const SLICES = {
   'robustness/disks': { debian: ['iproute2'] },
   'robustness/fuzz': {},
   'robustness/load': {},
-  'robustness/model-check': { debian: ['spin', 'gcc'], isReleaseOnly: true },
+  'robustness/model-check': { debian: ['spin', 'gcc'] },
   'robustness/network': { debian: ['iproute2'] },
-  'robustness/planted-bugs': { isReleaseOnly: true },
+  'robustness/planted-bugs': {},
   'robustness/processes': { debian: ['iproute2'] },
   'robustness/recovery': { debian: PYTHON_GRPC },
   'robustness/release-soak': {
     debian: ['iproute2', 'systemd', 'curl', 'golang-go', 'default-jdk-headless'],
-    isReleaseOnly: true,
   },
   'robustness/rollouts': {},
   'robustness/simulation': {},
@@ -143,7 +141,28 @@ export const SLICES = {
   'robustness/storage': {},
 };
 
-function printPackages(names) {
+/** The slices that `npm run test:release` runs whole. */
+export const RELEASE_SLICES = [
+  'compat/upgrade',
+  'compat/packages',
+  'robustness/recovery',
+  'robustness/storage',
+  'robustness/crash-points',
+  'robustness/simulation',
+];
+
+/** By slice, the file in which `npm run test:release` runs real programs of a foreign protocol. */
+export const RELEASE_PROGRAMS = {
+  'compat/consul': 'clients.test.ts',
+  'compat/eureka': 'clients.test.ts',
+  'compat/proxies': 'dns.test.ts',
+  'compat/xds': 'envoy.test.ts',
+  'compat/zookeeper': 'clients.test.ts',
+};
+
+function printPackages(args) {
+  const isRelease = args.join() === '--release';
+  const names = isRelease ? [...RELEASE_SLICES, ...Object.keys(RELEASE_PROGRAMS)] : args;
   const unknown = names.find((name) => !Object.hasOwn(SLICES, name));
   if (unknown !== undefined) {
     const known = Object.keys(SLICES).join(', ');

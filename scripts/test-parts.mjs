@@ -2,40 +2,74 @@
  * The parts of `npm run test:all` and `npm run test:release`, which of them are still to run, and
  * the report. Pure.
  */
-import { SLICES } from '../.ci/slices.mjs';
+import { RELEASE_PROGRAMS, RELEASE_SLICES, SLICES } from '../.ci/slices.mjs';
 
 /**
- * @typedef {{ name: string, args: string[], isCiTier?: boolean, isReleaseOnly?: boolean }} Part
+ * @typedef {object} Part
+ * @property {string} name
+ * @property {string[]} args The arguments of Node.js.
+ * @property {boolean} [isGate] Whether it passes only on the current commit, with no test skipped.
+ *
  * @typedef {{ passed: number, failed: number, skipped: number, notes: string[] }} Outcome
  * @typedef {Outcome & { commit: string, seconds: number }} Result
+ *
+ * @typedef {object} Records Both fields are by the name of a part.
+ * @property {Record<string, Result>} results The latest result.
+ * @property {Record<string, string>} lastPasses The commit of the latest run in which all tests passed.
  */
 
-/** @type {Part[]} `args` are those of scripts/test.mjs. */
-export const RELEASE_PARTS = [
-  { name: 'default', args: [], isCiTier: true },
-  { name: 'integration', args: ['--tier', 'integration'], isCiTier: true },
-  { name: 'e2e/core', args: ['test/e2e/core/'], isCiTier: true },
-  ...Object.entries(SLICES).map(([name, { isReleaseOnly }]) => ({
-    name,
-    args: [`test/${name}/`],
-    isReleaseOnly,
-  })),
+const createTestPart = (name, ...args) => ({ name, args: ['scripts/test.mjs', ...args] });
+const createSlicePart = (name) => createTestPart(name, `test/${name}/`);
+const toGate = (part) => ({ ...part, isGate: true });
+
+/** The stages of `.ci/run`. */
+const CI_PARTS = [
+  createTestPart('default'),
+  { name: 'api', args: ['.ci/api/main.mjs', 'check'] },
+  createTestPart('integration', '--tier', 'integration'),
+  createSlicePart('e2e/core'),
 ];
 
-export const ALL_PARTS = RELEASE_PARTS.filter(({ isReleaseOnly }) => !isReleaseOnly);
+const PROGRAM_FILES = Object.entries(RELEASE_PROGRAMS).map(
+  ([slice, file]) => `test/${slice}/${file}`,
+);
+
+/** @type {Part[]} */
+export const RELEASE_PARTS = [
+  ...CI_PARTS,
+  createTestPart('foreign-protocols', ...PROGRAM_FILES),
+  ...RELEASE_SLICES.map(createSlicePart),
+].map(toGate);
+
+/** @type {Part[]} */
+export const ALL_PARTS = [...CI_PARTS.map(toGate), ...Object.keys(SLICES).map(createSlicePart)];
+
+/** @param {Outcome} outcome */
+export const isCompletePass = ({ failed, skipped }) => failed === 0 && skipped === 0;
 
 /**
- * Returns the parts that have failed, and then those without a result that counts for `commit`. The
- * tiers of CI must have passed on that commit; the other parts on any commit of the run.
+ * Returns the state of a part. A failure counts on any commit, so that its part runs first after a
+ * fix.
+ *
+ * @param {Part} part
+ * @param {Result | undefined} result
+ */
+function getState({ isGate = false }, result, commit) {
+  if (result === undefined) return 'to run';
+  if (isGate ? !isCompletePass(result) : result.failed > 0) return 'not ok';
+  return isGate && result.commit !== commit ? 'to run' : 'ok';
+}
+
+/**
+ * Returns the parts that have failed, and then those without a result that counts for `commit`.
  *
  * @param {Part[]} parts
  * @param {Record<string, Result>} results
  */
 export function listPending(parts, results, commit) {
-  const hasFailed = ({ name }) => results[name]?.failed > 0;
-  const isMissing = ({ name, isCiTier = false }) =>
-    results[name] === undefined || (isCiTier && results[name].commit !== commit);
-  return [...new Set([...parts.filter(hasFailed), ...parts.filter(isMissing)])];
+  return ['not ok', 'to run'].flatMap((state) =>
+    parts.filter((part) => getState(part, results[part.name], commit) === state),
+  );
 }
 
 /**
@@ -64,21 +98,22 @@ const formatTotals = ({ passed, failed, skipped }) =>
 
 /**
  * @param {Part[]} parts
- * @param {Record<string, Result>} results
+ * @param {Records} records
  */
-export function formatReport(parts, results, commit) {
-  const pending = listPending(parts, results, commit);
+export function formatReport(parts, { results, lastPasses }, commit) {
   const totals = { passed: 0, failed: 0, skipped: 0, seconds: 0 };
   const lines = parts.flatMap((part) => {
     const result = results[part.name];
-    if (result === undefined || (pending.includes(part) && result.failed === 0))
-      return `to run  ${part.name}`;
+    const state = getState(part, result, commit);
+    const lastPass = (lastPasses[part.name] ?? 'none').slice(0, 9).padEnd(9);
+    const line = `${state.padEnd(6)}  ${part.name.padEnd(24)}  last pass ${lastPass}`;
+    if (state === 'to run') return line.trimEnd();
     for (const key of Object.keys(totals)) totals[key] += result[key];
-    const columns = [result.failed === 0 ? 'ok    ' : 'not ok', part.name.padEnd(26)];
-    columns.push(result.commit.slice(0, 9), `${result.seconds} s`.padStart(7));
-    return [`${columns.join('  ')}  ${formatTotals(result)}`, ...result.notes];
+    const duration = `${result.seconds} s`.padStart(7);
+    return [`${line}  ${duration}  ${formatTotals(result)}`, ...result.notes];
   });
-  const progress = `${parts.length - pending.length} of ${parts.length} parts have passed`;
+  const passedCount = parts.length - listPending(parts, results, commit).length;
+  const progress = `${passedCount} of ${parts.length} parts have passed`;
   const duration = `${Math.round(totals.seconds / 60)} min`;
   return [...lines, `${progress}; the run took ${duration}`, formatTotals(totals)].join('\n');
 }

@@ -1,5 +1,9 @@
-/** Tests how `npm run test:all` resumes, and what it counts as passed. */
+/** Tests how `test:all` and `test:release` resume, and what they count as passed. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { SLICES } from '../../../.ci/slices.mjs';
+import { root } from '../../../scripts/staleness.mjs';
 import {
   formatReport,
   listPending,
@@ -17,19 +21,32 @@ test('an interrupted run resumes with the parts that have no result', () => {
   expect(listPending(PARTS, ALL_PASSED, 'old')).toEqual([]);
 });
 
-test('after test:all has passed, test:release runs only model checking, planted bugs and the soak', () => {
-  expect(getNames(listPending(RELEASE_PARTS, ALL_PASSED, 'old'))).toEqual([
-    'robustness/model-check',
-    'robustness/planted-bugs',
-    'robustness/release-soak',
-  ]);
+test('test:all has every slice, and test:release a real program of each foreign protocol', () => {
+  expect(getNames(PARTS)).toEqual(expect.arrayContaining(Object.keys(SLICES)));
+  const { args } = RELEASE_PARTS.find(({ name }) => name === 'foreign-protocols')!;
+  for (const protocol of ['consul', 'eureka', 'xds', 'zookeeper', 'dns'])
+    expect(args.join()).toContain(`/${protocol}`);
+  expect(args.filter((file) => !existsSync(join(root, file)))).toEqual([]);
+});
+
+test('test:release resumes on the same commit, and accepts no pass from another', () => {
+  const results = Object.fromEntries(RELEASE_PARTS.map(({ name }) => [name, PASSED]));
+  expect(listPending(RELEASE_PARTS, results, 'old')).toEqual([]);
+  expect(listPending(RELEASE_PARTS, { default: PASSED }, 'old')).toEqual(RELEASE_PARTS.slice(1));
+  expect(listPending(RELEASE_PARTS, results, 'new')).toEqual(RELEASE_PARTS);
+});
+
+test('a skipped test fails a part of test:release, but not a slice of test:all', () => {
+  const results = { 'compat/upgrade': { ...PASSED, skipped: 1 } };
+  expect(getNames(listPending(RELEASE_PARTS, results, 'old'))[0]).toBe('compat/upgrade');
+  expect(getNames(listPending(PARTS, results, 'old'))).not.toContain('compat/upgrade');
 });
 
 test('after a fix, the failed part and the tiers of CI run again', () => {
   const results = { ...ALL_PASSED, 'compat/xds': { ...PASSED, failed: 1 } };
   expect(getNames(listPending(PARTS, results, 'old'))).toEqual(['compat/xds']);
   expect(getNames(listPending(PARTS, results, 'new')).join()).toBe(
-    'compat/xds,default,integration,e2e/core',
+    'compat/xds,default,api,integration,e2e/core',
   );
 });
 
@@ -43,14 +60,17 @@ test.each([
   expect(parseOutcome(output, exitCode).failed).toBe(failed);
 });
 
-test('the report names the commit of each part and each reason to skip, and omits outdated results', () => {
+test('the report names the commit of each last pass and each reason to skip, and omits outdated results', () => {
   const skipped = parseOutcome('SKIPPED 1 test: requires go\n3 passed, 0 failed, 1 skipped', 0);
-  const report = formatReport(
-    PARTS,
-    { default: PASSED, 'compat/xds': { ...PASSED, ...skipped } },
-    'new',
-  );
-  expect(report).toMatch(/^to run +default$/m);
-  expect(report).toMatch(/^ok +compat\/xds +old .*\nSKIPPED 1 test: requires go$/m);
-  expect(report).toMatch(/\n1 of \d+ parts have passed.*\n3 passed, 0 failed, 1 skipped$/);
+  const results = {
+    default: PASSED,
+    'compat/xds': { ...PASSED, ...skipped },
+    'compat/site': { ...PASSED, commit: 'new', failed: 1 },
+  };
+  const lastPasses = { default: 'old', 'compat/site': 'older' };
+  const report = formatReport(PARTS, { results, lastPasses }, 'new');
+  expect(report).toMatch(/^to run +default +last pass old$/m);
+  expect(report).toMatch(/^not ok +compat\/site +last pass older /m);
+  expect(report).toMatch(/^ok +compat\/xds +last pass none .*\nSKIPPED 1 test: requires go$/m);
+  expect(report).toMatch(/\n1 of \d+ parts have passed.*\n5 passed, 1 failed, 1 skipped$/);
 });
