@@ -13,8 +13,8 @@ import type { Target } from './target.js';
 const BATCH = 200;
 const POOL_SIZE_MAX = 2_000;
 /**
- * Time limit for one input of up to INPUT_BYTES_MAX bytes. It is far above what any parser needs on
- * a busy machine.
+ * Limit of CPU time for one input of up to INPUT_BYTES_MAX bytes, far above what any parser needs.
+ * The elapsed time would depend on the other processes of the machine.
  */
 const SLOW_MS = 1_000;
 
@@ -44,13 +44,14 @@ export async function fuzz(target: Target, options: FuzzOptions): Promise<FuzzRe
 
 /** Runs the target on one input. Returns the failure text, or undefined if the input passes. */
 export async function runInput(target: Target, input: Uint8Array): Promise<string | undefined> {
-  const startedMs = performance.now();
+  const startUsage = process.threadCpuUsage();
   try {
     await target.run(input.slice());
   } catch (error) {
     return error instanceof Error ? (error.stack ?? error.message) : String(error);
   }
-  const durationMs = performance.now() - startedMs;
+  const { user, system } = process.threadCpuUsage(startUsage);
+  const durationMs = (user + system) / 1_000;
   return durationMs > SLOW_MS ? `took ${durationMs.toFixed(0)} ms` : undefined;
 }
 
