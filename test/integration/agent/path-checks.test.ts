@@ -7,6 +7,8 @@ import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 
 const SERVICE_HOST = 'web.rollcall.internal';
+/** An address that no host has. It is multicast, so a TCP connection to it sends nothing. */
+const FOREIGN_ADDRESS = '224.0.0.1';
 
 function load(agent: TestRegistry, file: string): Promise<void> {
   return agent.reload(
@@ -19,8 +21,8 @@ function load(agent: TestRegistry, file: string): Promise<void> {
 test.each([
   [undefined, '/up', '200 OK', SERVICE_HOST],
   ['127.0.0.2', '/up', 'connection refused', undefined],
-  ['192.0.2.1', '/up', '200 OK', SERVICE_HOST],
-  ['192.0.2.1', '":PORT/up"', '200 OK', SERVICE_HOST],
+  [FOREIGN_ADDRESS, '/up', '200 OK', SERVICE_HOST],
+  [FOREIGN_ADDRESS, '":PORT/up"', '200 OK', SERVICE_HOST],
   ['127.0.0.1', '/up, headers: { Host: shop.example }', '200 OK', 'shop.example'],
   ['127.0.0.2', '"http://127.0.0.1:PORT/up"', '200 OK', '127.0.0.1:PORT'],
 ])(
@@ -52,7 +54,7 @@ test('a path check sends a valid host name for a service with an underscore', as
     receivedHost = headers.host;
     response.end();
   });
-  const agent = await new TestRegistry(cluster.endpoints).start([], { address: '192.0.2.1' });
+  const agent = await new TestRegistry(cluster.endpoints).start([], { address: FOREIGN_ADDRESS });
   await load(agent, JSON.stringify({ service: 'order_api', port, checks: ['/up'] }));
   expect(await until(() => receivedHost, 'a probe')).toBe('order-api.rollcall.internal');
 });
@@ -67,12 +69,12 @@ test('a path check follows proxy.rewriteHost, unless it has its own Host', async
     hosts[url!] = headers.host;
     response.end();
   });
-  const agent = await new TestRegistry(cluster.endpoints).start([], { address: '192.0.2.1' });
+  const agent = await new TestRegistry(cluster.endpoints).start([], { address: FOREIGN_ADDRESS });
   const checks = ['/up', { url: '/own', headers: { Host: SERVICE_HOST } }];
   await load(agent, JSON.stringify({ service: 'web', port, checks }));
   const waitForHost = (host: string) =>
     until(() => agent.time.advance(5_000).then(() => hosts['/up'] === host), host);
-  await waitForHost(`192.0.2.1:${port}`);
+  await waitForHost(`${FOREIGN_ADDRESS}:${port}`);
   expect(await until(() => hosts['/own'], 'the other check')).toBe(SERVICE_HOST);
   await admin.setService('web', { fields: {} });
   await waitForHost(SERVICE_HOST);

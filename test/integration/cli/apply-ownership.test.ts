@@ -51,7 +51,7 @@ function createKeys(): string {
   return JSON.stringify({ keys: [publicKey.export({ format: 'jwk' })] });
 }
 
-const ISSUER = { issuer: 'https://ci.test', audience: 'rollcall' };
+const ISSUER = { issuer: 'https://ci.invalid', audience: 'rollcall' };
 const POD_ISSUER = { issuer: 'https://k8s.test', audience: 'rollcall', keys: 'kubernetes' };
 const [HOME, AWAY] = [`${DEFAULT_REGION},west`, `west,${DEFAULT_REGION}`];
 const [PRIMARY, REPLICA] = [{ role: 'primary' }, { role: 'replica' }];

@@ -278,7 +278,7 @@ test('the holder of a JWT cannot lock itself out', async () => {
 
 test('apply and grant report a binding whose issuer does not exist', async () => {
   const { apply, run } = await setUp();
-  const issuer = 'kind: Issuer\nname: corp\nissuer: https://a.test\naudience: a\n---\n';
+  const issuer = 'kind: Issuer\nname: corp\nissuer: https://a.invalid\naudience: a\n---\n';
   expect(await apply(issuer + binding('group:corp:a', 'caller'))).not.toContain('no effect');
   for (const [identity, isUnknown] of [
     ['group:crop:dev', true],

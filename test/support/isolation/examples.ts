@@ -130,7 +130,7 @@ export const COMMANDS: Examples<CommandBody, 'kind'> = {
   addRegion: {
     kind: 'addRegion',
     region: 'west',
-    endpoints: ['w1:8655'],
+    endpoints: ['w1.invalid:8655'],
     services: ['web'],
     ...AUDIT_INFO,
   },

@@ -1,7 +1,7 @@
 /**
  * Setup that runs before each test file in the tiers that may not start processes (see
  * test/tiers.mjs). It seeds the property tests, and fails any test that opens a socket or starts a
- * process against its tier's rules.
+ * process against its tier's rules, or that tries to reach an address that it does not own.
  */
 import childProcess from 'node:child_process';
 import dgram from 'node:dgram';
@@ -10,6 +10,7 @@ import net from 'node:net';
 import * as fc from 'fast-check';
 import { afterAll, afterEach, inject } from 'vitest';
 import { FOLDERS } from '../../tiers.mjs';
+import { guardNetwork } from './network-guard.js';
 
 declare module 'vitest' {
   interface ProvidedContext {
@@ -61,6 +62,8 @@ function reportViolations(): void {
 
 fc.configureGlobal({ seed: inject('seed') });
 
+restorers.push(guardNetwork((message) => violations.push(message)));
+
 const NO_PROCESSES = `tests in test/${folder} may not start processes: move the test to test/e2e`;
 forbid(childProcess.ChildProcess.prototype, 'spawn' as never, NO_PROCESSES);
 for (const method of ['spawnSync', 'execSync', 'execFileSync'] as const)
@@ -81,7 +84,7 @@ syncBuiltinESMExports();
 
 afterEach(reportViolations);
 afterAll(() => {
-  for (const restore of restorers) restore();
+  for (const restore of restorers.toReversed()) restore();
   syncBuiltinESMExports();
   reportViolations();
 });

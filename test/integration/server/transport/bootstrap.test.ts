@@ -246,7 +246,7 @@ describe('cluster bootstrap', () => {
     await expect(a!.bootstrap({ initialMembers: wrongNameMembers })).rejects.toMatchObject(invalid);
     const c = await open('c');
     const ownAddressMembers = [
-      { name: 'c', peerAddress: 'x:1' },
+      { name: 'c', peerAddress: 'x.invalid:1' },
       { name: 'd', peerAddress: c.address },
     ];
     await expect(c.bootstrap({ initialMembers: ownAddressMembers })).rejects.toMatchObject(invalid);
@@ -287,7 +287,10 @@ describe('cluster bootstrap', () => {
     const [[restored], [second]] = await openAll('b');
     const { clusterEpoch } = await restored!.bootstrap({ initialMembers: [second!] });
     const bothMembers = [first!, second!];
-    for (const initialMembers of [[], [...bothMembers, { name: 'c', peerAddress: 'unused:1' }]]) {
+    for (const initialMembers of [
+      [],
+      [...bothMembers, { name: 'c', peerAddress: 'unused.invalid:1' }],
+    ]) {
       const joiner = await open('c');
       const joinVia = bothMembers.map(({ peerAddress }) => peerAddress);
       const joining = joiner.bootstrap({ initialMembers, joinVia });
