@@ -7,12 +7,13 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parseTemplate } from '../../../src/cli/commands/render/template.js';
 import { toTemplateServers } from '../../../src/cli/commands/render/template-servers.js';
 import { instance } from '../../support/builders/instance.js';
 import { useSingleMemberCluster } from '../../support/clusters/one-member.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 
 const rig = useSingleMemberCluster();
 
@@ -34,6 +35,15 @@ beforeAll(async () => {
     await rig.client.put(`/services/web/i${i}`, JSON.stringify(json));
   await rig.client.put('/services/web/no-port', JSON.stringify({ address: '10.0.0.9', port: 0 }));
 });
+
+/** Makes every name except localhost unknown to the CLI, so that it queries no name server. */
+function useEmptyDns(): void {
+  const file = join(temporaryDirectory(), 'names.json');
+  writeFileSync(file, '{}');
+  const hook = new URL('../../support/programs/names-hook.mjs', import.meta.url);
+  vi.stubEnv('ROLLCALL_TEST_NAMES', file).stubEnv('NODE_OPTIONS', `--import=${hook}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
 
 const CHECKERS = {
   nginx(dir: string, file: string) {
@@ -66,10 +76,12 @@ describe.for(['nginx', 'haproxy'] as const)('the template for %s', (name) => {
 
   test('omits each unusable instance with a warning, and keeps the others', async (context) => {
     skipIfMissing(context, spawnSync(name, ['-v']).error && `needs ${name}`);
+    useEmptyDns();
     const { code, out, err } = await rig.processes.run('render', '--once', template);
     expect(code).toBe(0);
-    expectAccepted(out);
+    // This comes first, because the proxy would resolve any name that is left in the file.
     expect(out.match(/\S+:\d+(?= weight)/g)).toEqual(Object.keys(USABLE));
+    expectAccepted(out);
     for (const address of UNUSABLE) expect(err).toContain(`"${address}"`);
     expect(err).toContain('web/no-port');
   });

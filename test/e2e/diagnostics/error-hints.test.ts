@@ -169,7 +169,9 @@ const REPRODUCTIONS: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessR
   tlsRequired: () => runAgainst(tlsCluster, 'services'),
   plaintextToken: async () => {
     const token = files.write('token', 'rct_web.secret');
-    return processes.run('--endpoints', '192.0.2.1:8655', '--token-file', token, 'services');
+    // The wildcard address does not count as loopback, but it would reach only this test's member.
+    const endpoint = plaintextCluster.endpoints[0]!.replace('127.0.0.1', '0.0.0.0');
+    return processes.run('--endpoints', endpoint, '--token-file', token, 'services');
   },
   issuerUnreachable: runWithStoppedIssuer,
   tokenExpired: async () =>

@@ -18,6 +18,8 @@ export async function startConsul(
   const [http, server, lan, wan] = (await freePorts(4)) as [number, number, number, number];
   const ports = [`-server-port=${server}`, `-serf-lan-port=${lan}`, `-serf-wan-port=${wan}`];
   const extraFlags = ['-dns-port=-1', '-grpc-port=-1', '-bind=127.0.0.1', ...flags];
+  // Consul would otherwise call HashiCorp's update service.
+  extraFlags.push('-hcl=disable_update_check=true');
   const args = ['agent', '-dev', '-log-level=warn', `-http-port=${http}`, ...ports, ...extraFlags];
   const program = new Program([...command, ...args], dir);
   onTestFinished(() => program.kill());

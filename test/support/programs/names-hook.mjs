@@ -1,5 +1,5 @@
 /**
- * Fake DNS, preloaded before a member's own code. Names that end in .test or .cluster.local are
+ * Fake DNS, preloaded before a member's own code. All host names except localhost are
  * resolved from the JSON file named by ROLLCALL_TEST_NAMES, which is reread on every lookup and
  * maps a name to one or more addresses. Names that are not in the file fail to resolve.
  */
@@ -8,11 +8,12 @@ import callbacks from 'node:dns';
 import dns from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
+import { isIP } from 'node:net';
 
 const { lookup, Resolver } = dns;
 const { lookup: lookupWithCallback } = callbacks;
 
-const isFakeName = (name) => /\.(test|cluster\.local)$/.test(name);
+const isFakeName = (name) => name !== 'localhost' && isIP(name) === 0;
 
 function readAddresses(name) {
   const address = JSON.parse(readFileSync(process.env.ROLLCALL_TEST_NAMES, 'utf8'))[name];

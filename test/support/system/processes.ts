@@ -115,7 +115,8 @@ export class Processes {
   main: string | undefined;
 
   start(...args: string[]): Process {
-    const endpoints = this.endpoints.join(',');
+    // An empty value would select the default port or the machine's agent, which no test owns.
+    const endpoints = this.endpoints.join(',') || '127.0.0.1:1';
     // Clear `_`, so that `nohup npm test` does not make the CLI think that it runs under nohup
     // itself.
     const env = { ...process.env, _: '', ROLLCALL_ENDPOINTS: endpoints, NO_COLOR: '1' };

@@ -20,10 +20,13 @@ export const HOST = 'roll.test';
 export const missingBrowser =
   executablePath === undefined ? 'Chromium is not installed: apt-get install chromium' : undefined;
 
+/** Every other name and address fails to resolve, so no link or redirect can leave loopback. */
+const RESOLVER_RULES = `MAP ${HOST} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.*, EXCLUDE ::1`;
+
 export function launchBrowser(): Promise<Browser> {
   return chromium.launch({
     executablePath: executablePath!,
-    args: ['--no-sandbox', `--host-resolver-rules=MAP ${HOST} 127.0.0.1`],
+    args: ['--no-sandbox', `--host-resolver-rules=${RESOLVER_RULES}`],
   });
 }
 

@@ -222,7 +222,8 @@ describe('a static instance', () => {
 });
 
 describe('a server behind NAT or port mapping', () => {
-  const advertisedAddress = '203.0.113.7:32768';
+  // The servers listen only on 127.0.0.1, so a check of this address fails, and stays on loopback.
+  const advertisedAddress = '127.0.0.2:1';
   const ADVERTISED_URL = `http://${advertisedAddress}`;
   const getUrl = async (service: string) => (await client.instances(service)).instances[0]?.url;
 
@@ -235,7 +236,7 @@ describe('a server behind NAT or port mapping', () => {
 
   it('`rollcall register --advertise` marks the instance UP once its child process listens on the local port', async () => {
     const serverScript =
-      "require('http').createServer((_, to) => to.end()).listen(process.env.PORT)";
+      "require('http').createServer((_, to) => to.end()).listen(process.env.PORT, '127.0.0.1')";
     const args = ['--advertise', advertisedAddress, '--', process.execPath, '-e', serverScript];
     processes.start('register', 'outer-wrapped', '--id', 'a', ...args);
     await waitForState('outer-wrapped', 'UP');

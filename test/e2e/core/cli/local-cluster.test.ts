@@ -242,7 +242,7 @@ test('`serve` rejects invalid flags with a message and creates no data directory
     '--data-dir',
     'd',
     '--initial-members',
-    'r2=a:1',
+    'r2=127.0.0.1:1',
     '--listen',
     '::',
   ];
