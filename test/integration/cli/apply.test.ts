@@ -11,7 +11,9 @@ import { readCodeBlocks } from '../../support/system/languages.js';
 import { setUp } from './apply-setup.js';
 
 const BLOCKS = readCodeBlocks('docs/operations/apply.md');
-const EXAMPLE = BLOCKS.find(({ language }) => language === 'yaml')!.text;
+const DOCUMENTED = BLOCKS.find(({ language }) => language === 'yaml')!.text;
+/** Members fetch the keys of an issuer, so its name must be one that is never resolved. */
+const EXAMPLE = DOCUMENTED.replace('ci.example', 'ci.invalid');
 const role = (name: string, grant = 'read *') =>
   `kind: Role\nname: ${name}\ngrants: [${grant}]\n---\n`;
 const binding = (name: string, roles: string) =>
