@@ -1,5 +1,6 @@
 /** Tests that an instance of the agent's Consul API outlasts its token, but not a revocation. */
 import { expect, onTestFinished, test } from 'vitest';
+import { Agent } from '../../../src/agent/agent.js';
 import {
   DELEGATOR_VERSION,
   OUTLASTS_EXPIRY_VERSION,
@@ -8,7 +9,8 @@ import { JWT_LEEWAY_MS } from '../../../src/common/security/limits.js';
 import { apiService, HOUR_MS, TestRegistry, ttlCheck } from '../../support/agent/registry.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { connect } from '../../support/client/connect.js';
-import { Harness } from '../../support/protocols/grpc/harness.js';
+import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
+import { temporaryDirectory } from '../../support/runner/temporary-directory.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import { AUDIENCE, TestIssuer } from '../../support/security/issuer.js';
 
@@ -43,8 +45,7 @@ async function createJwt(access: Access): Promise<string> {
   return issuer.sign({ groups, exp });
 }
 
-/** Registers `web/a` through an agent, with a token that has the role `job` for 20 s. */
-async function setUp({ agentRole = 'service', createToken = createApiToken, tuning = {} } = {}) {
+async function startCluster({ agentRole = 'service', tuning = {} } = {}) {
   const harness = await Harness.start({ tuning });
   onTestFinished(() => harness.stop());
   const admin = connect(harness.address, {
@@ -56,6 +57,12 @@ async function setUp({ agentRole = 'service', createToken = createApiToken, tuni
   await access.setRole('job', ['read *', 'register web']);
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });
   const agentToken = await access.createToken('agent', { roles: [agentRole] });
+  return { harness, admin, access, agentToken };
+}
+
+/** Registers `web/a` through an agent, with a token that has the role `job` for 20 s. */
+async function setUp({ agentRole = 'service', createToken = createApiToken, tuning = {} } = {}) {
+  const { harness, admin, access, agentToken } = await startCluster({ agentRole, tuning });
   const agent = await new TestRegistry([harness.address], { token: agentToken }).start(
     [],
     SETTINGS,
@@ -208,8 +215,34 @@ test.each([
 });
 
 test('the instance stays while a group that does not fit the label may register it', async () => {
-  const { access, read, expireAndMove } = await setUp({ createToken: createJwt });
-  await expireAndMove();
+  const { harness, admin, access, agentToken } = await startCluster();
+  // This is a whole agent, because the test registry connects in its own way.
+  const agent = await Agent.start({
+    endpoints: [harness.address],
+    clientOptions: { token: agentToken },
+    logger: NOOP_LOGGER,
+    ports: { consul: 0 },
+    settings: {
+      host: 'host1',
+      address: '10.0.0.1',
+      servicesDir: undefined,
+      dataDir: temporaryDirectory(),
+      sessionTimeoutMs: 60_000,
+      stickyHeader: 'x-user',
+      ...SETTINGS,
+    },
+  });
+  onTestFinished(() => agent.close());
+  const response = await fetch(`http://${agent.addresses.consul}/v1/agent/service/register`, {
+    method: 'PUT',
+    headers: { 'x-consul-token': await createJwt(access) },
+    body: JSON.stringify({ Name: 'web', Port: 80 }),
+  });
+  expect(response.status).toBe(200);
+  const read = async () => (await admin.instances('web')).instances;
+  const [{ incarnation }] = await read();
+  await harness.time.advance(25_000);
+  await poll(async () => (await read())[0]?.incarnation).toBeGreaterThan(incarnation);
   await access.setRoles(FIRST_GROUP, JOB.roles);
   // Without confirmation, this fails if it would deregister an instance.
   await access.remove('holder', GROUP);
