@@ -11,7 +11,7 @@ const NPMRC = new URL('../../../.npmrc', import.meta.url);
  * Transitive dependencies must have been published before this date, so that a third-party release
  * cannot break a test. Advance it when the pinned versions are updated.
  */
-export const RELEASE_DATE_CUTOFF = '2027-01-08';
+export const RELEASE_DATE_CUTOFF = '2027-01-09T18:15:00Z';
 const NPM_INSTALL_ARGS = [
   'install',
   '--ignore-scripts',
