@@ -1,11 +1,11 @@
 /**
- * The standard gRPC health service, loaded with proto-loader so that its messages are the plain
- * objects that grpc-js and related packages expect. The schema is embedded in the code, so no
- * .proto file is read at run time.
+ * The standard gRPC health service. Its messages are the plain objects that grpc-js and related
+ * packages expect. It uses protobufjs directly, because proto-loader would more than double the
+ * number of packages that the SDK installs. The schema is embedded in the code, so no .proto file
+ * is read at run time.
  */
-import type { ServiceDefinition } from '@grpc/grpc-js';
-import { fromJSON } from '@grpc/proto-loader';
-import { assert } from '../lib/assert.js';
+import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
+import type protobuf from 'protobufjs';
 import { ProtoPackage } from './proto-package.js';
 
 const HEALTH_PACKAGE = 'grpc.health.v1';
@@ -20,10 +20,30 @@ export function healthService(): ServiceDefinition {
 }
 
 function loadHealthService(): ServiceDefinition {
-  const definition = fromJSON(new ProtoPackage(HEALTH_PACKAGE).loadAll().toJSON(), {
-    enums: String,
-    defaults: true,
-  })[HEALTH_SERVICE_NAME];
-  assert(definition !== undefined, `${HEALTH_PACKAGE} has no ${HEALTH_SERVICE_NAME}`);
-  return definition as ServiceDefinition;
+  const root = new ProtoPackage(HEALTH_PACKAGE).loadAll().resolveAll() as protobuf.Root;
+  const { methodsArray } = root.lookupService(HEALTH_SERVICE_NAME);
+  return Object.fromEntries(methodsArray.map((method) => [method.name, defineMethod(method)]));
+}
+
+function defineMethod(method: protobuf.Method): MethodDefinition<object, object> {
+  const request = method.resolvedRequestType!;
+  const response = method.resolvedResponseType!;
+  return {
+    path: `/${HEALTH_SERVICE_NAME}/${method.name}`,
+    originalName: method.name.toLowerCase(),
+    requestStream: method.requestStream === true,
+    responseStream: method.responseStream === true,
+    requestSerialize: (message) => encode(request, message),
+    requestDeserialize: (bytes) => decode(request, bytes),
+    responseSerialize: (message) => encode(response, message),
+    responseDeserialize: (bytes) => decode(response, bytes),
+  };
+}
+
+function encode(type: protobuf.Type, message: object): Buffer {
+  return type.encode(type.fromObject(message)).finish() as Buffer;
+}
+
+function decode(type: protobuf.Type, bytes: Buffer): object {
+  return type.toObject(type.decode(bytes), { enums: String, defaults: true });
 }
