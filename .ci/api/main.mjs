@@ -41,7 +41,10 @@ async function check() {
       await runStep(`publint ${tarball}`, () =>
         runTool('publint', ['run', '--strict', tarball], dir),
       );
-      await runStep(`attw ${tarball}`, () => runTool('attw', [tarball], dir));
+      // This profile leaves out the resolution `node10`, which cannot read `exports`.
+      await runStep(`attw ${tarball}`, () =>
+        runTool('attw', [tarball, '--profile', 'node16'], dir),
+      );
     }
   } finally {
     rmSync(dir, { recursive: true, force: true });

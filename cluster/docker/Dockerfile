@@ -1,7 +1,8 @@
 # Build from the repository root:
 #   npm pack && docker build -t rollcall:0.2.0 -f cluster/docker/Dockerfile .
 FROM node:26-bookworm-slim AS package
-COPY rollcall-*.tgz /tmp/
+# The pattern leaves out the package of the SDK alone.
+COPY rollcall-[0-9]*.tgz /tmp/
 # Keeps only the native binaries for Linux.
 RUN npm install --global --prefix /rollcall /tmp/rollcall-*.tgz \
  && find /rollcall -path '*/prebuilds/*' -prune ! -name 'linux-*' -exec rm -r {} +

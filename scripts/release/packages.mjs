@@ -1,11 +1,12 @@
 /**
  * Packs the two npm packages of a build. `rollcall` contains everything. `rollcall-client` contains
  * the SDK entry points except the test cluster, plus the files that they import. It omits the
- * dependencies that only the server and the CLI need.
+ * dependencies that only the server and the CLI need, and those of the integrations are optional
+ * peers.
  */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, posix, relative, sep } from 'node:path';
 import { collectDependencies } from '../import-graph.mjs';
 import { npm } from '../npm.mjs';
 import { root } from '../staleness.mjs';
@@ -23,6 +24,7 @@ const DEV_ONLY_FIELDS = [
   'overrides',
   'allowScripts',
 ];
+const GRPC = '@grpc/grpc-js';
 const SERVER_ONLY_EXPORTS = ['./testing'];
 const CLIENT_DOCS = [
   'docs/guides/sdk.md',
@@ -46,8 +48,13 @@ export function packPackages(outDir, scope = '') {
   );
 }
 
+/** Packs only `rollcall-client` into the output directory, and returns the tarball's name. */
+export function packClient(outDir) {
+  return pack(describeClient(readJson(join(root, 'package.json'))), outDir, '');
+}
+
 function describeFullPackage(manifest) {
-  const [{ files }] = JSON.parse(runNpm(['pack', '--dry-run', '--json', '--ignore-scripts'], root));
+  const { files } = runNpmPack(['--dry-run'], root);
   const names = files
     .map(({ path }) => path)
     .filter((path) => path !== 'package.json' && !path.startsWith('node_modules/'));
@@ -61,7 +68,9 @@ function describeClient(manifest) {
   const getEntryPaths = (kind) => entries.map((entry) => join(root, entry[kind]));
   const runtimeImports = collectDependencies(getEntryPaths('default'));
   const typeImports = collectDependencies(getEntryPaths('types'));
-  const names = [...runtimeImports.files, ...typeImports.files].map((file) => relative(root, file));
+  const names = [...runtimeImports.files, ...typeImports.files].map((file) =>
+    relative(root, file).replaceAll(sep, '/'),
+  );
   const sources = new Map(
     [...names, 'dist/library/package.json', 'LICENSE', ...CLIENT_DOCS].map((name) => [
       name,
@@ -73,12 +82,10 @@ function describeClient(manifest) {
   const dependencyNames = [...runtimeImports.packages]
     .filter((name) => !(name in clientManifest.peerDependencies))
     .sort();
-  const { testing, ...typesVersions } = manifest.typesVersions['*'];
   const client = {
     ...omit(manifest, [...DEV_ONLY_FIELDS, 'bin', 'files']),
     ...clientManifest,
     exports,
-    typesVersions: { '*': typesVersions },
     dependencies: Object.fromEntries(
       dependencyNames.map((name) => [name, manifest.dependencies[name]]),
     ),
@@ -86,7 +93,24 @@ function describeClient(manifest) {
       Object.keys(clientManifest.peerDependencies).map((name) => [name, { optional: true }]),
     ),
   };
-  return { manifest: client, sources };
+  const grpcEntry = posix.normalize(exports['./grpc'].default);
+  const grpcCheck = createPeerCheck('rollcall/grpc', GRPC, clientManifest.peerDependencies[GRPC]);
+  return { manifest: client, sources, preambles: new Map([[grpcEntry, grpcCheck]]) };
+}
+
+/**
+ * Returns code for the top of an entry point, which says how to install a missing optional peer. It
+ * loads the peer, because `require.resolve` would fail in an application's bundle.
+ */
+function createPeerCheck(entry, peer, range) {
+  const message = `${entry} needs the package ${peer}, which is not installed. Run: npm install "${peer}@${range}"`;
+  return `try {
+	require("${peer}");
+} catch (cause) {
+	if (cause.code !== "MODULE_NOT_FOUND" || !cause.message.includes("'${peer}'")) throw cause;
+	throw Object.assign(new Error(${JSON.stringify(message)}, { cause }), { code: cause.code });
+}
+`;
 }
 
 /** Replaces the example scope of a document, in package names and in the names of tarballs. */
@@ -98,9 +122,9 @@ const omit = (object, keys) =>
 
 /**
  * Packs one npm package and returns the tarball's name. `sources` maps each path in the package to
- * the file to copy there.
+ * the file to copy there, and `preambles` maps some of them to code that precedes the file's own.
  */
-function pack({ manifest, sources }, outDir, scope) {
+function pack({ manifest, sources, preambles = new Map() }, outDir, scope) {
   const stagingDir = mkdtempSync(join(tmpdir(), 'rollcall-pack-'));
   try {
     const { version } = manifest;
@@ -109,7 +133,9 @@ function pack({ manifest, sources }, outDir, scope) {
     for (const [name, source] of sources) {
       const target = join(stagingDir, name);
       mkdirSync(dirname(target), { recursive: true });
-      if (!name.endsWith('.md')) cpSync(source, target);
+      if (preambles.has(name))
+        writeFileSync(target, preambles.get(name) + readFileSync(source, 'utf8'));
+      else if (!name.endsWith('.md')) cpSync(source, target);
       else {
         const original = readFileSync(source, 'utf8');
         const text = scope === '' ? original : applyScope(original, scope);
@@ -118,15 +144,17 @@ function pack({ manifest, sources }, outDir, scope) {
     }
     const named = scope === '' ? manifest : { ...manifest, name: `${scope}/${manifest.name}` };
     writeFileSync(join(stagingDir, 'package.json'), `${JSON.stringify(named, undefined, 2)}\n`);
-    const npmArgs = ['pack', '--json', '--ignore-scripts', '--pack-destination', outDir];
-    return JSON.parse(runNpm(npmArgs, stagingDir))[0].filename;
+    return runNpmPack(['--pack-destination', outDir], stagingDir).filename;
   } finally {
     rmSync(stagingDir, { recursive: true, force: true });
   }
 }
 
-function runNpm(args, cwd) {
+/** Runs `npm pack`, and returns its description of the package. */
+function runNpmPack(flags, cwd) {
+  const args = ['pack', '--json', '--ignore-scripts', ...flags];
   const { status, stdout, stderr, error } = npm(args, { cwd, maxBuffer: 64 * 1024 * 1024 });
-  if (status === 0) return stdout;
+  // npm 11 prints an array, and npm 12 an object with the package names as keys.
+  if (status === 0) return Object.values(JSON.parse(stdout))[0];
   throw new Error(`npm ${args.join(' ')} failed\n${error ?? stderr}`);
 }

@@ -140,13 +140,13 @@ test('rollcall-client installs no server-only dependency and no native addon', a
   expect(stdout).toBe('');
 });
 
-test('the rollcall-client README installs the scoped package or the tarball of the release', () => {
+test('the rollcall-client README installs the scoped package or its own tarball', () => {
   const readme = join(clientOnlyProject, 'node_modules', 'rollcall', 'README.md');
   const installs = [...readFileSync(readme, 'utf8').matchAll(/npm install ([^\s`]+)/g)];
   const tarball = readdirSync(dir).find((name) => name.startsWith('rollcall-client-'));
   expect(installs.map(([, target]) => target)).toEqual([
     'rollcall@npm:@acme/rollcall-client',
-    `rollcall@file:../rollcall/release/${tarball}`,
+    `rollcall@file:../rollcall/${tarball}`,
   ]);
 });
 

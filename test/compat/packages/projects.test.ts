@@ -146,8 +146,8 @@ test.each(BUNDLES)(
 );
 
 test.each([
-  ['commonjs', 'node10'],
   ['node16', 'node16'],
+  ['preserve', 'bundler'],
 ])('TypeScript 5 finds the types with module %s, resolution %s', async (module, resolution) => {
   writeTsconfig({ module, moduleResolution: resolution, target: 'es2022', strict: true });
   expect(await shell('tsc --noEmit -p .')).toBe('');

@@ -15,5 +15,6 @@ export interface PackResult {
 export async function pack(dir: string): Promise<PackResult> {
   const args = ['pack', '--json', '--offline', '--ignore-scripts', '--pack-destination', dir];
   const { stdout } = await promisify(execFile)('npm', args, { cwd: ROOT });
-  return (JSON.parse(stdout) as PackResult[])[0]!;
+  // npm 11 prints an array, and npm 12 an object with the package names as keys.
+  return Object.values<PackResult>(JSON.parse(stdout))[0]!;
 }
