@@ -12,6 +12,11 @@ import { root } from './staleness.mjs';
 
 const { npm_command: command, npm_package_resolved: source, _PACOTE_NO_PREPARE_ } = process.env;
 
+/** True if pnpm installs from a git URL. It builds its temporary clone by running `npm install`. */
+const isStartedByPnpm =
+  process.env.npm_config_user_agent?.startsWith('pnpm/') &&
+  process.env.npm_execpath?.endsWith('npm-cli.js');
+
 /**
  * True for `npm ci --omit=dev` and the like in a checkout. They have left out the bundler on
  * purpose. npm names a source only if the package is packed, or installed somewhere else.
@@ -19,12 +24,13 @@ const { npm_command: command, npm_package_resolved: source, _PACOTE_NO_PREPARE_ 
 const isProductionInstall =
   ['ci', 'install'].includes(command) &&
   source === undefined &&
+  !isStartedByPnpm &&
   !existsSync(join(root, 'node_modules', 'rolldown'));
 
 /**
  * Repairs the target of `npm install --global GIT_URL`, if that command is running.
  *
- * npm prepares its temporary clone with a second `npm install`, which inherits `--global`. That one
+ * npm 11 prepares its temporary clone with a second `npm install`, which inherits `--global`. That
  * replaces the target directory, with the dependencies in it, by a link to the clone, which is about
  * to be deleted (https://github.com/npm/cli/issues/6984). The first npm must not be unpacking
  * dependencies meanwhile. It unpacks a package that has `bundleDependencies` before all others,

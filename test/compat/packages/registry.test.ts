@@ -7,8 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { root } from '../../../scripts/staleness.mjs';
-import { findShellBlock } from '../../support/docs/blocks.js';
+import { findInlineCommand, findShellBlock } from '../../support/docs/blocks.js';
 import { describeSecured } from '../../support/docs/cluster.js';
+import { Project } from '../../support/docs/installation.js';
 import { expectGuideToWork, runScript, SCRIPT_TIMEOUT_MS } from '../../support/docs/sdk-guide.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { install } from '../../support/system/install.js';
@@ -17,15 +18,25 @@ import {
   startNpmRegistry,
   VERDACCIO,
 } from '../../support/system/npm-registry.js';
+import {
+  getBinDir,
+  installPackageManagers,
+  PACKAGE_MANAGERS,
+} from '../../support/system/package-managers.js';
 
 /** Only root builds the container image, which takes minutes. */
 const RELEASE = `node --import 'data:text/javascript,process.getuid = () => 1000' '${join(root, 'scripts/release.mjs')}'`;
 const INSTALL_PAGE = 'docs/guides/install.md';
-/** The commands that name a package of the release. sources.test.ts runs the others. */
+/** The commands that install from the registry. The other files run the rest. */
 const INSTALL_COMMANDS = new Set(
-  [INSTALL_PAGE, 'scripts/release/client/README.md'].flatMap(
-    (page) => readFileSync(join(root, page), 'utf8').match(/(?<=`)npm install rollcall@[^`]+/g)!,
+  ['README.md', INSTALL_PAGE, 'scripts/release/client/README.md'].flatMap(
+    (page) => readFileSync(join(root, page), 'utf8').match(/(?<=`)p?npm \w+ rollcall@npm:[^`]+/g)!,
   ),
+);
+const INSTALLATIONS = PACKAGE_MANAGERS.flatMap((manager) =>
+  [...INSTALL_COMMANDS]
+    .filter((command) => command.startsWith(`${manager.command} `))
+    .map((command) => [manager.name, command, manager] as const),
 );
 
 let dir: string;
@@ -46,7 +57,7 @@ beforeAll(async () => {
   const [home, clone] = [join(dir, 'verdaccio'), join(dir, 'rollcall')];
   for (const path of [join(home, 'lib'), clone]) mkdirSync(path, { recursive: true });
   writeFileSync(join(home, 'package.json'), '{}');
-  skipReason = await install(home, [VERDACCIO]);
+  skipReason = (await install(home, [VERDACCIO])) ?? (await installPackageManagers(dir));
   if (skipReason !== undefined) return;
   const names = ['rollcall', '@initech/rollcall', '@initech/rollcall-client'];
   registry = await startNpmRegistry(home, names);
@@ -73,14 +84,35 @@ test.for(['initech', '@Initech', '@a/b', ''])('a release rejects the scope "%s"'
   expect(run(`${RELEASE} --scope '${scope}'`)).rejects.toThrow(`invalid --scope "${scope}"`),
 );
 
-test.for([...INSTALL_COMMANDS])('%s provides the SDK, also after an update', async (command) => {
+test.for(INSTALLATIONS)(
+  "with %s, `%s` runs the README's programs, also after an update and from the lock file",
+  async ([, command, manager]) => {
+    const cwd = mkdtempSync(join(dir, 'project-'));
+    const output = await run(
+      `export PATH=${getBinDir(dir, manager)}:$PATH
+      echo {} > package.json
+      ${command}
+      ${manager.command} update rollcall
+      rm -r node_modules
+      ${manager.frozenInstall}
+      node -p "'connect is a ' + typeof require('rollcall').connect"
+      cat node_modules/rollcall/README.md`,
+      cwd,
+    );
+    expect(output).toContain('connect is a function');
+    expect(output).not.toContain('acme');
+    expect(registry.wasDownloaded('rollcall')).toBe(false);
+    await new Project(cwd, registry.env).expectReadmeToWorkWithTestCluster();
+  },
+);
+
+test("the release's file of the SDK alone provides the SDK, also after an update", async () => {
+  const command = findInlineCommand(INSTALL_PAGE, 'npm install rollcall@file:');
   const output = await run(`echo {} > package.json
-    ${command}
+    ${command.replace('../rollcall/', '../rollcall/release/')}
     npm update rollcall
-    node -p "'connect is a ' + typeof require('rollcall').connect"
-    cat node_modules/rollcall/README.md`);
+    node -p "'connect is a ' + typeof require('rollcall').connect"`);
   expect(output).toContain('connect is a function');
-  if (command.includes('@npm:')) expect(output).not.toContain('acme');
   expect(registry.wasDownloaded('rollcall')).toBe(false);
 });
 

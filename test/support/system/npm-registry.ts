@@ -7,12 +7,13 @@ import { vi } from 'vitest';
 import { freePorts } from '../network/ports.js';
 import { TEST_TIMEOUT_MS } from '../runner/timeouts.js';
 import { RELEASE_DATE_CUTOFF } from './install.js';
+import { createPnpmEnv } from './package-managers.js';
 
 export const VERDACCIO = 'verdaccio@6.8.0';
 
 export interface NpmRegistry {
   readonly url: string;
-  /** An environment in which npm uses only this registry, with its own settings and cache. */
+  /** An environment in which npm and pnpm use only this registry, with their own settings and caches. */
   readonly env: NodeJS.ProcessEnv;
   /** Makes a published package older than the date that pins the versions of all others. */
   backdate(name: string): void;
@@ -75,7 +76,9 @@ export async function startNpmRegistry(
 }
 
 function createEnv(dir: string, url: string): NodeJS.ProcessEnv {
-  const inherited = Object.entries(process.env).filter(([name]) => !/^(npm|rollcall)_/i.test(name));
+  const inherited = Object.entries(process.env).filter(
+    ([name]) => !/^(p?npm|rollcall)_/i.test(name),
+  );
   return {
     ...Object.fromEntries(inherited),
     // `npm test` adds this repository's commands, which a user does not have.
@@ -95,5 +98,8 @@ function createEnv(dir: string, url: string): NodeJS.ProcessEnv {
     npm_config_ignore_scripts: 'true',
     npm_config_audit: 'false',
     npm_config_update_notifier: 'false',
+    pnpm_config_registry: url,
+    pnpm_config_npmrc_auth_file: join(dir, 'npmrc'),
+    ...createPnpmEnv(dir),
   };
 }

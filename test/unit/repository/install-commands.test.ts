@@ -9,8 +9,8 @@ import { listFiles, root } from '../../../scripts/staleness.mjs';
 
 const COMMAND =
   /\b(?:p?npx|bunx|(?:p?npm|yarn|bun|deno)(?: -\S+| global)* (?:install|i|add|exec|x|dlx)) [^`\n#;&|<]*/g;
-/** The name by itself or with a version, but not as an alias of a scoped package or a file. */
-const UNSCOPED = /[ ='"]rollcall(?:-client)?(?:@(?!npm:@|file:)|\.?(?![\w@./-]))/;
+/** The name by itself or with a version, but not as an alias of a scoped package, file or git URL. */
+const UNSCOPED = /[ ='"]rollcall(?:-client)?(?:@(?!npm:@|file:|git\+)|\.?(?![\w@./-]))/;
 
 function findUnsafeCommands(text: string): string[] {
   // A command continues after a backslash, and inline code can wrap.

@@ -118,7 +118,7 @@ afterAll(async () => {
 });
 
 test('the README contains only the code blocks that tests run', () => {
-  // test/compat/packages/sources.test.ts runs the block that installs.
+  // test/compat/packages/git.test.ts runs the block that installs.
   expect(BLOCKS.map(({ language }) => language).sort()).toEqual(
     ['console', 'console', 'js', 'js', 'js', 'js', 'sh', 'sh'].sort(),
   );
