@@ -304,13 +304,27 @@ describe('the end of a drain', () => {
     expect(await run('instances files')).toMatch(/^a .* UP\b/m);
   }
 
-  test('does not wait for the check of an agent of the release', async () => {
-    const { endpoints } = await ProcessCluster.start();
-    await expectImmediateReturn(await startAgent(endpoints, builds.released));
+  async function expectWait(run: (line: string) => Promise<string>): Promise<void> {
+    await expect(run('drain files/a --force --wait 1s -- true')).rejects.toMatchObject({
+      code: 124,
+    });
+  }
+
+  test.each([
+    ['released', 'new'],
+    ['new', 'released'],
+  ] as const)('waits for the check of a %s agent on %s members', async (agent, members) => {
+    const { endpoints } = await ProcessCluster.start({ launch: { main: builds[members].main } });
+    await expectWait(await startAgent(endpoints, builds[agent]));
   });
 
-  test('waits for the check of a new agent from `rollcall upgrade` on, without its restart', async () => {
-    const rig = await startFaultCluster({ launch: { main: builds.released.main } });
+  test('waits at cluster version 13 only from `rollcall upgrade` on, without a restart of the agent', async () => {
+    const onlyFirstVersion = {
+      file: 'common/model/cluster-version.js',
+      line: /FIRST_VERSION \+ VERSION_FEATURES\.length - 1/,
+      replacement: 'FIRST_VERSION',
+    };
+    const rig = await startFaultCluster({ launch: { changes: [onlyFirstVersion] } });
     const operator = new Operator(rig);
     const restart = async (name: string) => {
       await rig.terminate(name);
@@ -323,10 +337,7 @@ describe('the end of a drain', () => {
     await operator.expectEqualStates();
     for (const name of ['r2', 'r3']) await restart(name);
     await operator.run('upgrade');
-    await expect(run('drain files/a --force --wait 1s -- true')).rejects.toMatchObject({
-      code: 124,
-    });
-    // A reader of the release knows nothing of rechecks.
+    await expectWait(run);
     expect(await runCli(builds.released, operator.endpoints, 'instances files')).toMatch(
       /^a .* DOWN\b/m,
     );
