@@ -127,6 +127,7 @@ export const SLICES = {
   'robustness/disks': { debian: ['iproute2'] },
   'robustness/fuzz': {},
   'robustness/load': {},
+  'robustness/many-seeds': {},
   'robustness/model-check': { debian: ['spin', 'gcc'] },
   'robustness/network': { debian: ['iproute2'] },
   'robustness/planted-bugs': {},

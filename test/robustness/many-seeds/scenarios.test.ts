@@ -1,6 +1,6 @@
 /**
- * Runs the deterministic cluster simulator on many seeds, beyond those that the integration
- * tests already cover.
+ * Runs the deterministic cluster simulator on many seeds, beyond those of
+ * test/robustness/simulation.
  */
 import { inject, test } from 'vitest';
 import { MINUTE_MS, runTool } from '../../support/system/tools.js';
