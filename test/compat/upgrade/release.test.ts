@@ -381,8 +381,10 @@ test("the programs and commands of the release's README work on this build", asy
 });
 
 describeSecured('the guide "Write a service" of the release', async () => {
-  test('works on this build', () =>
+  test('works on this build, with the upgrade step for undici', () =>
     expectGuideToWork(getReleasedPage('docs/guides/sdk.md'), (script) =>
-      runWithPackage(script.replace('rollcall@npm:@acme/rollcall', '../rollcall.tgz')),
+      runWithPackage(
+        script.replace('rollcall@npm:@acme/rollcall undici@7', '../rollcall.tgz undici@8'),
+      ),
     ));
 });
