@@ -1,6 +1,6 @@
 /**
  * Compares the default load balancing with plain round robin in simulation, and checks that faulty
- * servers lose their traffic. `test/robustness/simulation/round-robin.test.ts` has all schedules.
+ * servers lose their traffic. `test/robustness/many-seeds/round-robin.test.ts` has all schedules.
  */
 import { describe, expect, test } from 'vitest';
 import { sampleRows } from '../../support/runner/property-runs.js';
