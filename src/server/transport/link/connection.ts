@@ -232,14 +232,18 @@ export class LinkReader {
   }
 }
 
+/** The newest cluster version that release 0.2.0 supports. */
+const OLDEST_PEER_VERSION = 14;
+
 /**
  * Returns an error for a member from before 0.2.0, beside which a drain would not wait for all
  * pollers. Its hello has the same peer protocol version as that of 0.2.0, so only its status
- * identifies it.
+ * identifies it. Missing lags are no proof, because an outdated member omits them when it exits.
  */
 function validateSenderRelease(messages: readonly PeerMessage[]): string | undefined {
   for (const message of messages) {
-    if (message.type === 'status' && message.readerLags === undefined)
+    if (message.type !== 'status' || message.readerLags !== undefined) continue;
+    if (message.maxSupportedVersion < OLDEST_PEER_VERSION)
       return `${message.name} runs ${message.version}, which cannot run beside this release: upgrade all members to 0.2.0 first`;
   }
   return undefined;

@@ -89,6 +89,20 @@ describe('the peer port', () => {
     expect(recorder.received).toHaveLength(1);
   });
 
+  it('the peer port accepts the last status of an outdated member of 0.2.0, which has no lags', async () => {
+    transport.start(recorder);
+    const status = {
+      type: 'status',
+      ...STATUS,
+      version: '0.2.0',
+      maxSupportedVersion: 14,
+    } as const;
+    const link = new RawLink(transport.address);
+    onTestFinished(() => link.close());
+    link.send(createHello({}), ...messageFrames([status]));
+    await until(() => expect(recorder.received).toHaveLength(1));
+  });
+
   it('the peer port rejects messages that are sent before the handshake (hello)', async () => {
     transport.start(recorder);
     expect((await sendFrames([createMessageFrame()])).isRefused).toBe(true);
