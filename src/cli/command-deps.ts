@@ -5,6 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Client, ClientOptions } from '../client/index.js';
 import type { Time } from '../common/lib/environment.js';
+import type { HostPort } from '../common/lib/net/address.js';
 import { systemTime } from '../common/lib/time/system-clock.js';
 import type { Exit } from './errors.js';
 
@@ -13,6 +14,8 @@ export interface CommandDeps {
   connect(endpoints: string | readonly string[], options: ClientOptions): Promise<Client>;
   /** Explains why no member responds at the endpoints, or returns undefined if one does. */
   diagnoseEndpoints(endpoints: readonly string[]): Promise<Exit | undefined>;
+  /** Returns why a TCP connection to an instance cannot be opened, or undefined if it can. */
+  findConnectError(address: HostPort, timeoutMs: number): Promise<string | undefined>;
   write(stream: 'stdout' | 'stderr', text: string): void;
   readonly signals: Pick<NodeJS.EventEmitter, 'on' | 'off'>;
   /** Runs a `--verify` command instead of the shell, and resolves with its exit code. */
@@ -32,6 +35,8 @@ const SYSTEM_DEPS: CommandDeps = {
     (await import('../client/index.js')).connect(endpoints, { logger: SILENT_LOGGER, ...options }),
   diagnoseEndpoints: async (endpoints) =>
     (await import('./hints/connection-failure.js')).diagnoseEndpoints(endpoints),
+  findConnectError: async (address, timeoutMs) =>
+    (await import('../common/health/probes/probe.js')).findConnectError(address, timeoutMs),
   write: (stream, text) => void process[stream].write(text),
   signals: process,
 };

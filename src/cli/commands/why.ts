@@ -58,7 +58,7 @@ import { DEPARTURES_PER_SERVICE_MAX } from '../../common/model/limits.js';
 import { getCopyRegion, LOCAL_ONLY, toOriginalId } from '../../common/model/regions.js';
 import type { VersionPolicy, VersionSummary } from '../../common/model/split.js';
 import { callEachMember } from '../cluster-status.js';
-import { wallMs } from '../command-deps.js';
+import { getCommandDeps, wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure } from '../errors.js';
 import {
@@ -692,9 +692,8 @@ async function diagnoseStarting(
   owner: number,
 ): Promise<StartingDetails | undefined> {
   if (!reasons?.includes('reported_starting')) return undefined;
-  const { findConnectError } = await import('../../common/health/probes/probe.js');
   const [connectError, session] = await Promise.all([
-    findConnectError({ host: address, port }, PROBE_TIMEOUT_MS),
+    getCommandDeps().findConnectError({ host: address, port }, PROBE_TIMEOUT_MS),
     owner === 0 ? undefined : client.admin.session(owner),
   ]);
   return { connectError, registrar: session?.label ?? '' };

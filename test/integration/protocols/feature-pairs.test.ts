@@ -5,6 +5,7 @@
  */
 
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { commandDepsStorage, getCommandDeps } from '../../../src/cli/command-deps.js';
 import { createProgram } from '../../../src/cli/program.js';
 import type { Client } from '../../../src/client/index.js';
 import type { InstanceExplanation, RouteReason } from '../../../src/common/catalog/routing.js';
@@ -164,7 +165,11 @@ function expectReasons(instance: Explained): void {
 async function runWhy({ grpc }: Listeners, ...whyArgs: string[]): Promise<string> {
   const args = ['--endpoints', grpc, 'why', ...whyArgs];
   using stdout = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-  await (await createProgram(args)).parseAsync(args, { from: 'user' });
+  // The command probes a STARTING instance, and the addresses of these are made up.
+  const findConnectError = async () => 'connection refused';
+  await commandDepsStorage.run({ ...getCommandDeps(), findConnectError }, async () =>
+    (await createProgram(args)).parseAsync(args, { from: 'user' }),
+  );
   return stdout.mock.calls.map(([text]) => text).join('');
 }
 

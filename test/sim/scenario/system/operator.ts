@@ -58,6 +58,7 @@ export class Operator {
     const deps: CommandDeps = {
       time: program.time,
       connect: async (_, options) => program.connect(getToken, { ...options, label: 'rollcall' }),
+      findConnectError: async () => 'the simulator has no sockets',
       diagnoseEndpoints: async () => undefined,
       signals: new EventEmitter(),
       runHook,
