@@ -144,9 +144,9 @@ export const SLICES = {
 
 /** The slices that `npm run test:release` runs whole. */
 export const RELEASE_SLICES = [
-  'compat/upgrade',
   'compat/packages',
   'robustness/recovery',
+  'compat/upgrade',
   'robustness/storage',
   'robustness/crash-points',
   'robustness/simulation',

@@ -34,11 +34,11 @@ const PROGRAM_FILES = Object.entries(RELEASE_PROGRAMS).map(
   ([slice, file]) => `test/${slice}/${file}`,
 );
 
-/** @type {Part[]} */
+/** @type {Part[]} CI's stages come last, because they run for every commit and so fail least. */
 export const RELEASE_PARTS = [
-  ...CI_PARTS,
-  createTestPart('foreign-protocols', ...PROGRAM_FILES),
   ...RELEASE_SLICES.map(createSlicePart),
+  createTestPart('foreign-protocols', ...PROGRAM_FILES),
+  ...CI_PARTS,
 ].map(toGate);
 
 /** @type {Part[]} */

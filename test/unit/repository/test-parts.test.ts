@@ -32,7 +32,8 @@ test('test:all has every slice, and test:release a real program of each foreign 
 test('test:release resumes on the same commit, and accepts no pass from another', () => {
   const results = Object.fromEntries(RELEASE_PARTS.map(({ name }) => [name, PASSED]));
   expect(listPending(RELEASE_PARTS, results, 'old')).toEqual([]);
-  expect(listPending(RELEASE_PARTS, { default: PASSED }, 'old')).toEqual(RELEASE_PARTS.slice(1));
+  const interrupted = { [RELEASE_PARTS[0]!.name]: PASSED };
+  expect(listPending(RELEASE_PARTS, interrupted, 'old')).toEqual(RELEASE_PARTS.slice(1));
   expect(listPending(RELEASE_PARTS, results, 'new')).toEqual(RELEASE_PARTS);
 });
 
