@@ -28,9 +28,18 @@ type Folder = keyof typeof FOLDERS;
 /** The seed of all tiers except `npm test`. */
 const SEED = Number(process.env.ROLLCALL_TEST_SEED ?? DEFAULT_SEED);
 
+/** Returns how many files run at once. Projects that differ in this must run one after another. */
+function getScheduling(folder: Folder, seed: number) {
+  const { processes, realTime } = FOLDERS[folder];
+  // Slow tests need the CPU cores for their member processes.
+  if (processes && realTime) return { maxWorkers: 2, sequence: { groupOrder: 2 } };
+  // The tests of the integration tier spend half of their time waiting for disks and timers.
+  if (seed !== FIXED_SEED) return { maxWorkers: 5, sequence: { groupOrder: 1 } };
+  return { maxWorkers: 3, sequence: { groupOrder: 0 } };
+}
+
 function project(folder: Folder, seed: number) {
   const rules = FOLDERS[folder];
-  const isSlow = rules.processes && rules.realTime;
   return {
     ...SOURCES,
     name: folder as string,
@@ -42,10 +51,7 @@ function project(folder: Folder, seed: number) {
     execArgv: ['--disable-warning=RollcallWarning'],
     // Retry only under scripts/test.mjs, whose report checks and prints every retry.
     retry: isBuilt && rules.realTime ? { count: 1, condition: TIMED_OUT } : 0,
-    // In-process tests often wait for a disk or a timer, so they can use more workers. Slow tests
-    // need the CPU cores for their member processes.
-    maxWorkers: isSlow ? 2 : 3,
-    sequence: { groupOrder: isSlow ? 1 : 0 },
+    ...getScheduling(folder, seed),
   };
 }
 

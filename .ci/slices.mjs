@@ -125,6 +125,7 @@ export const SLICES = {
   'robustness/coherence': {},
   'robustness/crash-points': {},
   'robustness/disks': { debian: ['iproute2'] },
+  'robustness/feature-pairs': {},
   'robustness/fuzz': {},
   'robustness/load': {},
   'robustness/many-seeds': {},
@@ -150,6 +151,7 @@ export const RELEASE_SLICES = [
   'robustness/storage',
   'robustness/crash-points',
   'robustness/simulation',
+  'robustness/feature-pairs',
 ];
 
 /** By slice, the file in which `npm run test:release` runs real programs of a foreign protocol. */

@@ -37,7 +37,7 @@ export const TIERS = {
   integration: {
     title: 'integration tests',
     projects: ['integration', 'integration:*', 'unit:*', 'protocol:*'],
-    minutes: 10,
+    minutes: 11,
   },
   e2e: { title: 'end-to-end tests', projects: ['e2e'], minutes: 20 },
   compat: { title: 'compatibility tests', projects: ['compat'], minutes: 25 },

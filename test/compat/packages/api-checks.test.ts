@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { lintProtobuf } from '../../../../.ci/api/protobuf.mjs';
-import { checkReports, updateReports } from '../../../../.ci/api/sdk-reports.mjs';
-import { installTools } from '../../../../.ci/api/tools.mjs';
+import { lintProtobuf } from '../../../.ci/api/protobuf.mjs';
+import { checkReports, updateReports } from '../../../.ci/api/sdk-reports.mjs';
+import { installTools } from '../../../.ci/api/tools.mjs';
 
-const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const TIMEOUT_MS = 180_000;
 const ERRORS_PROTO = 'proto/rollcall/v1/errors.proto';
 const LAST_FIELD = 'string reason = 7;';
@@ -20,7 +20,7 @@ const IDS_EXPORT = "export { ids } from './recipes/id-generator.js';";
 
 installTools();
 // The module loads one of the tools.
-const { checkRelease, recordRelease } = await import('../../../../.ci/api/release.mjs');
+const { checkRelease, recordRelease } = await import('../../../.ci/api/release.mjs');
 
 /** Copies the inputs of the checks, and returns the root of the copy. */
 function copyCheckout(): string {
