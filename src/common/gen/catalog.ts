@@ -7,7 +7,7 @@ import type {
   SetSplitRequest,
   SetSplitResponse,
 } from './release.js';
-import type { HealthCheck, Maintenance, Override, ProtocolData, Stale } from './tree.js';
+import type { HealthCheck, Heartbeat, Maintenance, Override, ProtocolData, Stale } from './tree.js';
 
 /** Registers, lists and watches service instances. */
 export type Catalog = {
@@ -800,6 +800,8 @@ export interface SubscribeRequest {
    * split in `release`.
    */
   readonly appliesSplits: boolean;
+  /** If nonzero, the stream has heartbeats. See `Heartbeat`. */
+  readonly heartbeatIntervalMs: number;
 }
 
 export interface SubscribeResponse {
@@ -815,7 +817,12 @@ export interface SubscribeResponse {
   readonly settings: ServiceSettings | undefined;
   /** The release state. Set in every message that has `settings`. */
   readonly release: Release | undefined;
-  /** The cluster epoch that this stream's revisions belong to. Set in the first message only. */
+  /** If set, the message has nothing else. */
+  readonly heartbeat: Heartbeat | undefined;
+  /**
+   * The cluster epoch that this stream's revisions belong to. Set only in the first message that is
+   * not a heartbeat.
+   */
   readonly clusterEpoch: string;
   /** Name of the oneof field that is set. */
   readonly kind?: 'snapshot' | 'changes' | 'bookmark' | 'stale' | 'live' | 'settings';
@@ -833,6 +840,11 @@ export interface InstanceSnapshot {
    * The client must discard all state from that epoch.
    */
   readonly epochChanged: boolean;
+  /**
+   * Milliseconds since the cluster resumed after its last restore or recovery; 0 if it had none.
+   * During the first minute, a client's earlier list of instances may be better than the snapshot.
+   */
+  readonly epochAgeMs: number;
 }
 
 /** On an unspecified or unknown type, subscribe again without `after_revision`. */
@@ -1119,6 +1131,8 @@ export interface RegisterStreamRequest {
    * when you reopen a stream whose last status was REPLACED. It overrides `takeover`.
    */
   readonly ifFree: boolean;
+  /** If nonzero, the stream has heartbeats. See `Heartbeat`. */
+  readonly heartbeatIntervalMs: number;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */
@@ -1141,7 +1155,12 @@ export interface RegisterStreamResponse {
   readonly state: number;
   readonly revision: number;
   readonly status: number;
-  /** The cluster epoch in which the instance is registered. Set in the first message only. */
+  /** If set, the message has nothing else. */
+  readonly heartbeat: Heartbeat | undefined;
+  /**
+   * The cluster epoch in which the instance is registered. Set only in the first message that is
+   * not a heartbeat.
+   */
   readonly clusterEpoch: string;
 }
 

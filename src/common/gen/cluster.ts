@@ -2,6 +2,7 @@
 import type { Method } from '../rpc/message-types.js';
 import type { ErrorDetail } from './errors.js';
 import type { TrafficRequest, TrafficResponse } from './traffic.js';
+import type { Heartbeat } from './tree.js';
 
 export type Cluster = {
   /** Returns the status of the responding member and its view of the cluster. */
@@ -692,7 +693,10 @@ export interface LargestNodesResponse {
   readonly byChildren: readonly LargeNode[];
 }
 
-export type BackupRequest = Readonly<Record<never, never>>;
+export interface BackupRequest {
+  /** If nonzero, the stream has heartbeats. See `Heartbeat`. */
+  readonly heartbeatIntervalMs: number;
+}
 
 export interface BackupResponse {
   /**
@@ -700,6 +704,8 @@ export interface BackupResponse {
    * point in time; the others hold the state.
    */
   readonly block: Uint8Array;
+  /** If set, the message has nothing else. */
+  readonly heartbeat: Heartbeat | undefined;
 }
 
 export interface ChangeMemberRequest {

@@ -87,6 +87,7 @@ export interface Messages {
   Guard: tree.Guard;
   HealthChangeEvent: cluster.HealthChangeEvent;
   HealthCheck: tree.HealthCheck;
+  Heartbeat: tree.Heartbeat;
   HistoryRequest: tree.HistoryRequest;
   HistoryResponse: tree.HistoryResponse;
   Host: catalog.Host;

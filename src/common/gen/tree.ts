@@ -463,6 +463,8 @@ export interface WatchRequest {
    * instance has none.
    */
   readonly withProtocolData: boolean;
+  /** If nonzero, the stream has heartbeats. See `Heartbeat`. A watch on a session stream ignores it. */
+  readonly heartbeatIntervalMs: number;
   /** Name of the oneof field that is set. */
   readonly start?: 'snapshot' | 'afterRevision';
 }
@@ -582,10 +584,31 @@ export interface WatchResponse {
   readonly stale: Stale | undefined;
   /** The stream is no longer stale, and all events up to this revision have been delivered. */
   readonly live: number | undefined;
-  /** The cluster epoch that this stream's revisions belong to. Set in the first message only. */
+  /** If set, the message has nothing else. */
+  readonly heartbeat: Heartbeat | undefined;
+  /**
+   * The cluster epoch that this stream's revisions belong to. Set only in the first message that is
+   * not a heartbeat.
+   */
   readonly clusterEpoch: string;
   /** Name of the oneof field that is set. */
   readonly kind?: 'snapshot' | 'events' | 'bookmark' | 'stale' | 'live';
+}
+
+/**
+ * A heartbeat shows that the member runs and that the connection works, but not that the member's
+ * data is current. A client asks for heartbeats with `heartbeat_interval_ms`, which must be at least
+ * 250. The stream then starts with a heartbeat, and has one whenever it would otherwise be idle for
+ * that long. If it starts with another message, the member is too old to send any.
+ *
+ * A client that has waited three intervals for a message should move to another member.
+ */
+export interface Heartbeat {
+  /**
+   * The size of the next message if that exceeds 16 KiB, and otherwise 0. A slow link needs time for
+   * a large message, so wait one more second for each 16 KiB.
+   */
+  readonly nextMessageBytes: number;
 }
 
 export interface Snapshot {

@@ -14,3 +14,8 @@ export const CATALOG_CACHE_EMPTY_SERVICES_MAX = 256;
 export const VIEW_OVERHEAD_BYTES = 6 * 1024;
 /** Maximum number of nodes in the report of the largest nodes. */
 export const LARGEST_NODES_MAX = 100;
+/**
+ * The shortest interval between the heartbeats of a stream. Three of them are well within the
+ * shortest session timeout, and every heartbeat costs a socket write.
+ */
+export const HEARTBEAT_INTERVAL_MS_MIN = 250;

@@ -136,6 +136,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   #isOver = false;
   #isRevoked = false;
   #isMessageAllowed: (() => boolean) | undefined;
+  #beforeWrite: ((messageBytes: number) => void) | undefined;
   /** Whether the call ended because its connection was lost. */
   #wasLost = false;
   /** The number of `pause` calls not yet matched by `resume`. */
@@ -220,6 +221,16 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     this.#isMessageAllowed = isAllowed;
   }
 
+  /** Calls `listener` before each message of a stream is written. It may write another one first. */
+  setWriteListener(listener: (messageBytes: number) => void): void {
+    this.#beforeWrite = listener;
+  }
+
+  /** Whether a message has been written that the connection has not accepted yet. */
+  get hasUnsentData(): boolean {
+    return this.#stream.writableLength > 0;
+  }
+
   /** Returns the deadline in wall-clock milliseconds, or Infinity if there is none. */
   getDeadline(): number {
     return this.#deadline;
@@ -263,7 +274,9 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
    */
   write(message: Response, onWritten?: () => void): boolean {
     if (this.isOver || this.#isMessageAllowed?.() === false) return false;
-    return this.#send(this.#route.method.responseSerialize(message as never), onWritten);
+    const bytes = this.#route.method.responseSerialize(message as never);
+    this.#beforeWrite?.(bytes.length);
+    return !this.isOver && this.#send(bytes, onWritten);
   }
 
   /**

@@ -34,3 +34,8 @@ export const BACKUPS_AT_ONCE_MAX = 2;
  * checkpoint on disk.
  */
 export const BACKUP_STALL_MS = CHECKPOINT_HELD_MS;
+/**
+ * A heartbeat announces each message that is larger than this. A smaller one crosses a link of
+ * 128 kbit/s within a second.
+ */
+export const UNANNOUNCED_MESSAGE_BYTES_MAX = 16 * 1024;

@@ -16,12 +16,12 @@ import { withAuthentication } from '../grpc-common/auth-interceptor.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getPrincipal } from '../grpc-common/principal.js';
 import {
-  type AnyCall,
   type AnyHandler,
   rejectMalformed,
   withRecovery,
   withSafeDecoders,
 } from '../grpc-common/recovery-interceptor.js';
+import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
 import { backup } from './backup-handler.js';
 import { clusterHandlers } from './cluster-handlers.js';
@@ -34,6 +34,7 @@ import {
   setState,
 } from './registration-handlers.js';
 import { SessionStream } from './session-stream.js';
+import { getHeartbeatIntervalMs, startHeartbeats } from './stream-heartbeats.js';
 import { subscribe } from './subscription.js';
 import { createAsyncHandler, unaryHandlers } from './unary-calls.js';
 import { watch } from './watch-encoder.js';
@@ -128,15 +129,17 @@ function createSignInInfoHandler({ service: { access } }: GrpcContext): AnyHandl
 type StreamStarter<Call> = (context: GrpcContext, call: Call) => RollcallError | undefined;
 
 /**
- * Creates a handler for a streaming call. A client without any role is rejected, since it could do
- * nothing with the stream.
+ * Creates a handler for a streaming call, with heartbeats if its request asks for them. A client
+ * without any role is rejected, since it could do nothing with the stream.
  */
 function createStreamHandler<Call>(context: GrpcContext, startStream: StreamStarter<Call>) {
-  return (call: Call & AnyCall): void => {
+  return (call: Call & ServerCall): void => {
     if (call.isOver) return;
     call.pause();
     authorize('anyRole', getPrincipal(call), context.service, (denial) => {
-      const error = call.isOver ? undefined : (denial ?? startStream(context, call));
+      const start = () =>
+        startHeartbeats(context, call, getHeartbeatIntervalMs(call)) ?? startStream(context, call);
+      const error = call.isOver ? undefined : (denial ?? start());
       if (error !== undefined) call.emit('error', toCallStatus(error));
       call.resume();
     });

@@ -28,9 +28,13 @@ const CHANGE_TYPES: Readonly<Record<InstanceChange['type'], number>> = {
   leave: wire.ChangeType.LEAVE,
 };
 
-export function encodeUpdate(update: InstanceUpdate, state: ServiceState): Iterator<Buffer> {
+export function encodeUpdate(
+  update: InstanceUpdate,
+  state: ServiceState,
+  getEpochAgeMs: () => number,
+): Iterator<Buffer> {
   if (update.type === 'changes') return encodeChanges(update);
-  if (update.type === 'snapshot') return encodeSnapshot(update, state.revision);
+  if (update.type === 'snapshot') return encodeSnapshot(update, state.revision, getEpochAgeMs());
   const { settings } = state;
   return [
     encodeSubscribeResponse({ settings, release: toReleaseMessage(settings.release) }),
@@ -72,7 +76,11 @@ function findChunkEnd<T>(
   return endIndex;
 }
 
-function* encodeSnapshot(snapshot: SnapshotUpdate, revision: number): Generator<Buffer> {
+function* encodeSnapshot(
+  snapshot: SnapshotUpdate,
+  revision: number,
+  epochAgeMs: number,
+): Generator<Buffer> {
   const { instances, resync, isEpochChanged } = snapshot;
   let chunkStart = 0;
   do {
@@ -84,6 +92,7 @@ function* encodeSnapshot(snapshot: SnapshotUpdate, revision: number): Generator<
     writer.uint(tags.INSTANCE_SNAPSHOT_RESYNC, Number(resync));
     writer.uint(tags.INSTANCE_SNAPSHOT_MORE, Number(chunkEnd < instances.length));
     writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_CHANGED, Number(isEpochChanged));
+    writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_AGE_MS, epochAgeMs);
     writer.end(snapshotOffset);
     yield writer.take();
     chunkStart = chunkEnd;

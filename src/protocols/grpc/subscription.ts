@@ -73,7 +73,7 @@ class Subscription extends AttachedCall {
       sink: {
         encode: (update, state) => {
           this.#batchWrites(update);
-          return encodeUpdate(update, state);
+          return encodeUpdate(update, state, () => context.service.status().epochAgeMs);
         },
         hasCapacity: (measureNext) => this.writer.hasCapacity(measureNext),
         write: (bytes) => this.writer.write(bytes),

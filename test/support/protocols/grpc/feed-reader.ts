@@ -66,7 +66,7 @@ export class FeedReader {
         resumeFrom: resumption && { clusterEpoch: CLUSTER_EPOCH, revision: resumption.revision },
         onChange() {},
         sink: {
-          encode: encodeUpdate,
+          encode: (update, state) => encodeUpdate(update, state, () => 0),
           hasCapacity: () => this.#capacity > 0,
           write: (bytes) => {
             this.#capacity--;
