@@ -127,6 +127,7 @@ export const SLICES = {
   'robustness/disks': { debian: ['iproute2'] },
   'robustness/feature-pairs': {},
   'robustness/fuzz': {},
+  'robustness/links': { debian: ['iproute2', 'vde-switch', 'vde-wirefilter', 'curl'] },
   'robustness/load': {},
   'robustness/many-seeds': {},
   'robustness/model-check': { debian: ['spin', 'gcc'] },

@@ -50,6 +50,7 @@ export async function until<T>(
   check: () => T | Promise<T>,
   description: string,
   timeoutMs = 20_000,
+  pollMs = POLL_MS,
 ): Promise<Exclude<T, undefined | false>> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
@@ -57,6 +58,6 @@ export async function until<T>(
     if (result !== undefined && result !== false) return result as Exclude<T, undefined | false>;
     if (performance.now() > deadline)
       throw new Error(`timed out after ${timeoutMs} ms waiting for: ${description}`);
-    await sleep(POLL_MS);
+    await sleep(pollMs);
   }
 }

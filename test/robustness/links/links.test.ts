@@ -1,0 +1,23 @@
+/**
+ * Runs each kind of operation over far, slow and lossy links, with default settings. No live
+ * instance or lock may be lost, and nothing may be sent twice. `-t 'CLI over 150 ms'` selects
+ * one row.
+ */
+import { test } from 'vitest';
+import { describeMissingLinkSupport, LINKS, ShapedNetwork } from '../../support/network/links.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { cli } from './cli.js';
+import type { Scenario } from './scenario.js';
+
+const SCENARIOS: readonly Scenario[] = [cli];
+
+const skipReason = describeMissingLinkSupport();
+
+for (const scenario of SCENARIOS) {
+  for (const link of LINKS) {
+    test.concurrent(`${scenario.name} over ${link.name}`, { timeout: 480_000 }, async (context) => {
+      skipIfMissing(context, skipReason);
+      await scenario.run(await ShapedNetwork.create(link, context.onTestFinished));
+    });
+  }
+}
