@@ -71,7 +71,6 @@ import { createLock, createSemaphore } from './recipes/lock.js';
 import { type RecipeDeps, SharedSession } from './recipes/shared-session.js';
 import type { ClusterAddresses } from './registration/address/address-detector.js';
 import type { HostNetwork } from './registration/address/host-network.js';
-import { SHUTDOWN_TIMEOUT_MS_DEFAULT } from './registration/limits.js';
 import { Registrations } from './registration/registration-manager.js';
 import type * as api from './types.js';
 
@@ -169,8 +168,11 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     this.blockingQueries = new BlockingQueries(this.#context);
     this.#adminRpc = new AdminRpc(this.#context);
     this.admin = createAdminApi(this.#adminRpc, config.namespace);
+    const holders = new Holders(time);
     this.#registrations = new Registrations({
       ...this.#context,
+      handovers: holders.handovers,
+      onSignalHandled: () => holders.markDrained(),
       clientState: clientState.state,
       disconnectError: clientState.disconnectError,
       haveAllEndpointsFailed: () => clientState.haveAllEndpointsFailed,
@@ -179,7 +181,6 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       checkOpen: (signal) => this.#checkOpen(signal),
       close: () => this.#startClose(true),
     });
-    const holders = new Holders(time);
     const session = new SharedSession({
       time,
       open: () => this.#openRecipeSession(),
@@ -551,10 +552,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
 
   /** Stops the code that runs under locks, and keeps the locks of a function that does not stop. */
   async #stopHolders(isProcessSignal: boolean): Promise<void> {
-    const timeoutMs =
-      this.#context.shutdownTimeoutMs ??
-      this.#registrations.shutdowns.longestTimeoutMs ??
-      SHUTDOWN_TIMEOUT_MS_DEFAULT;
+    const timeoutMs = this.#registrations.shutdowns.functionTimeoutMs;
     const result = await this.#recipeDeps.holders.stop(timeoutMs, isProcessSignal);
     this.#hasInterruptedLocks = result.hasInterruptedLocks;
     if (!result.hasRunningFunctions) return;

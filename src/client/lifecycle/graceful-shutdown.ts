@@ -3,8 +3,9 @@
  * framework, another signal handler or Rollcall. It runs once, in this order:
  *
  * 1. Responses begin to signal that their connection will close (`ServerDrainer.begin`).
- * 2. Every registration becomes DRAINING and waits for its callers. The server still accepts
- *    requests, and the application's calls that would close it are deferred.
+ * 2. Every registration becomes DRAINING and waits for its callers, and after a signal for the
+ *    client's `Handovers`. The server still accepts requests, and the application's calls that
+ *    would close it are deferred.
  * 3. The server accepts its listen backlog, and stops listening (`ServerDrainer.finish`). It stops
  *    earlier only if another server in this process needs the port.
  * 4. The registrations are removed when the last connection has closed, or after one second.

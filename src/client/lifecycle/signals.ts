@@ -29,6 +29,8 @@ export interface SignalSubscriber {
   isIdle?(): boolean;
   /** Returns true if the process must not keep running after `releaseResources`. */
   mustExit?(): boolean;
+  /** Called last, whether or not the resources were released. */
+  onHandled?(): void;
 }
 
 /** The signals that request a shutdown: supervisors send SIGTERM; terminals and PM2 send SIGINT. */
@@ -142,6 +144,7 @@ class SignalDispatcher {
     if (isFromOs && isOnlyHandler) process.once('uncaughtExceptionMonitor', this.#onUncaughtError);
     if (isOnlyHandler)
       await Promise.allSettled(subscribers.map((subscriber) => subscriber.releaseResources()));
+    for (const subscriber of subscribers) subscriber.onHandled?.();
     this.#activeShutdowns--;
     this.#removeListenerIfUnused();
     if (!isFromOs || !isOnlyHandler) return;

@@ -6,9 +6,10 @@
 import { sleep, withTimeout } from '../../common/lib/time/timeout.js';
 import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
-import { abortedError, clientClosedError } from '../core/errors.js';
+import { abortedError } from '../core/errors.js';
 import { type AuthErrorTracker, toTransientLog } from '../core/log.js';
 import { validateTimeout } from '../core/validate-arguments.js';
+import { RELEASE_WAIT_MS_MAX } from '../limits.js';
 import type { Bytes, LockOptions } from '../types.js';
 import { checkSameLimit, type QueueConfig } from './blockers.js';
 import { alreadyHeldError, getLocalQueue } from './local-queue.js';
@@ -27,6 +28,8 @@ export interface WaitOptions extends QueueConfig {
   readonly marksRelease?: boolean;
   /** If true, permission errors are retried even on the first attempt to join the queue. */
   readonly retryIfDenied?: boolean;
+  /** True for a role, whose wait ends when the drain begins (see `Handovers`). */
+  readonly endsOnDrain?: boolean;
   /** True if the caller was in the queue before. */
   readonly isRejoining?: boolean;
 }
@@ -59,7 +62,7 @@ export async function acquire(
   if (validationError !== undefined) throw invalidArgument(validationError);
   const isTryLock = timeoutMs === 0;
   const { time, holders } = deps;
-  const closeSignal = holders.stopSignal;
+  const closeSignal = waitOptions.endsOnDrain ? holders.handovers.signal : holders.stopSignal;
   const waitMs = isTryLock ? deps.timeoutMs : timeoutMs;
   try {
     return await withDeadline({ time, timeoutMs: waitMs, signal, closeSignal }, (deadline) => {
@@ -67,15 +70,16 @@ export async function acquire(
       const waitContext: WaitContext = { deps, waitOptions, isTryLock, deadline, hasJoinedQueue };
       const createError = (): RollcallError => {
         if (signal?.aborted === true) return abortedError(signal);
-        if (closeSignal.aborted) return clientClosedError();
+        if (closeSignal.aborted) return closeSignal.reason;
         const text = `timed out waiting to acquire ${waitOptions.path}`;
         return deps.createTimeoutError(text, waitContext.lastError);
       };
       return raceWithDeadline(deadline, () => acquireWithRetries(waitContext), createError);
     });
   } catch (error) {
-    if (closeSignal.aborted && isRollcallError(error, 'CLOSED')) await holders.waitUntilClosed();
-    throw error;
+    if (!closeSignal.aborted || !isRollcallError(error, 'CLOSED')) throw error;
+    await holders.waitUntilClosed(signal);
+    throw signal?.aborted === true && !holders.stopSignal.aborted ? abortedError(signal) : error;
   }
 }
 
@@ -222,16 +226,32 @@ export class AcquiredLock {
   }
 
   /** Leaves the release to the application, which need not release a lock that it has lost. */
-  handOver(): this {
+  passToApplication({ endsOnDrain = false } = {}): this {
     const { holders } = this.#deps;
     const { signal } = this.queueNode;
+    const drainSignal = holders.handovers.signal;
+    const onDrain = (): void => {
+      if (!holders.stopSignal.aborted) holders.handovers.track(this.#releaseForDrain());
+    };
+    const stopFollowingDrain = endsOnDrain ? onAbort(drainSignal, onDrain) : ignore;
     const onLost = (): void => {
-      if (!holders.stopSignal.aborted) this.release().catch(ignore);
+      stopFollowingDrain();
+      const isShutdown = (endsOnDrain ? drainSignal : holders.stopSignal).aborted;
+      if (!isShutdown) this.release().catch(ignore);
     };
     this.#removeHandle = holders.addHandle(this.queueNode);
     if (signal.aborted) onLost();
     else onAbort(signal, onLost);
+    if (endsOnDrain && drainSignal.aborted) onDrain();
     return this;
+  }
+
+  /** Gives the application a moment to stop its work and to release the lock itself. */
+  async #releaseForDrain(): Promise<void> {
+    const { holders } = this.#deps;
+    this.queueNode.abort(holders.handovers.signal.reason);
+    await holders.waitForRelease(this.queueNode, RELEASE_WAIT_MS_MAX);
+    await this.releaseQuietly();
   }
 
   /**

@@ -5,7 +5,7 @@ import { sleep } from '../../common/lib/time/timeout.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
 import { createSharedDeadline, onAbort } from '../core/deadline.js';
-import { abortedError, clientClosedError } from '../core/errors.js';
+import { abortedError } from '../core/errors.js';
 import { AuthErrorTracker, toTransientLog } from '../core/log.js';
 import { createAbortableIterator, ObservableValue } from '../core/observable.js';
 import { checkFunction, checkOptions } from '../core/validate-arguments.js';
@@ -22,7 +22,13 @@ const RECAMPAIGN_DELAY_MS = 200;
 
 export function createElection(deps: RecipeDeps, path: string): api.Election {
   const authErrors = new AuthErrorTracker(deps.log, { path });
-  const waitOptions = { path, prefix: formatPrefix('candidate'), limit: 1, authErrors };
+  const waitOptions = {
+    path,
+    prefix: formatPrefix('candidate'),
+    limit: 1,
+    authErrors,
+    endsOnDrain: true,
+  };
   return {
     path,
     get error() {
@@ -31,7 +37,7 @@ export function createElection(deps: RecipeDeps, path: string): api.Election {
     async campaign(value, options = {}) {
       checkOptions('campaign', options);
       const heldLock = await acquire(deps, { ...waitOptions, data: value }, options);
-      return toLeadership(heldLock.handOver());
+      return toLeadership(heldLock.passToApplication(waitOptions));
     },
     run: (fn, options = {}) => runElected({ deps, waitOptions }, fn, options),
     leader: (options = {}) => readLeader(deps, path, options),
@@ -53,32 +59,49 @@ async function runElected<T>(
   checkOptions('election.run', options);
   checkFunction('fn', fn);
   const { value = deps.label, signal } = options;
+  const { handovers, stopSignal } = deps.holders;
   for (let isRejoining = false; ; isRejoining = true) {
     const candidate = { ...waitOptions, data: value, retryIfDenied: true, isRejoining };
     const heldLock = await acquire(deps, candidate, { signal });
-    const leadership = toLeadership(heldLock);
-    const [outcome] = await Promise.allSettled([
-      deps.holders.run(heldLock.queueNode, () => runAsLeader(leadership, fn, signal)),
-    ]);
-    const wasLost = leadership.signal.aborted;
-    await heldLock.releaseQuietly();
-    if (deps.holders.stopSignal.aborted) {
-      await deps.holders.waitUntilClosed();
-      if (wasLost) throw clientClosedError();
+    const leading = lead(deps, heldLock, fn, signal);
+    handovers.track(leading);
+    const { outcome, endReason } = await leading;
+    if (handovers.signal.aborted) {
+      const isInterrupted = endReason !== undefined;
+      if (isInterrupted || stopSignal.aborted) await deps.holders.waitUntilClosed(signal);
+      // A caller that stops the function itself gets its result, even if the drain came first.
+      const isStoppedByCaller =
+        signal?.aborted === true && !stopSignal.aborted && endReason === handovers.signal.reason;
+      if (isInterrupted && !isStoppedByCaller) throw handovers.signal.reason;
+    } else if (endReason !== undefined) {
+      // Another leader may have taken over, so the function's result may not be valid.
+      toTransientLog(deps.log).warn({ error: endReason }, 'leadership lost; campaigning again');
+      await sleep(deps.time, RECAMPAIGN_DELAY_MS, signal);
+      if (signal?.aborted === true) throw abortedError(signal);
+      continue;
     }
-    // Return the callback's result only if leadership was not lost. Otherwise another leader may
-    // have taken over, and the work may not be valid.
-    if (!wasLost) {
-      if (outcome.status === 'rejected') throw outcome.reason;
-      return outcome.value;
-    }
-    toTransientLog(deps.log).warn(
-      { error: leadership.signal.reason },
-      'leadership lost; campaigning again',
-    );
-    await sleep(deps.time, RECAMPAIGN_DELAY_MS, signal);
-    if (signal?.aborted === true) throw abortedError(signal);
+    if (outcome.status === 'rejected') throw outcome.reason;
+    return outcome.value;
   }
+}
+
+/** Runs the function, and resigns. `endReason` is set if leadership ended before it returned. */
+async function lead<T>(
+  { holders }: RecipeDeps,
+  heldLock: AcquiredLock,
+  fn: (leaderContext: api.LeaderContext) => Promise<T>,
+  callerSignal: AbortSignal | undefined,
+) {
+  const { queueNode } = heldLock;
+  const drainSignal = holders.handovers.signal;
+  const stopFollowingDrain = forwardAbort(drainSignal, (reason) => queueNode.abort(reason));
+  const [outcome] = await Promise.allSettled([
+    holders.run(queueNode, () => runAsLeader(toLeadership(heldLock), fn, callerSignal)),
+  ]);
+  stopFollowingDrain();
+  const endReason: unknown = queueNode.signal.reason;
+  await heldLock.releaseQuietly();
+  return { outcome, endReason };
 }
 
 async function runAsLeader<T>(
@@ -86,22 +109,26 @@ async function runAsLeader<T>(
   fn: (leaderContext: api.LeaderContext) => Promise<T>,
   callerSignal: AbortSignal | undefined,
 ): Promise<T> {
+  // A function that starts after the abort would wait for the event in vain.
+  leadershipSignal.throwIfAborted();
   if (callerSignal === undefined) return fn({ signal: leadershipSignal, fencingToken, set });
   // A signal of `AbortSignal.any` that has a listener lives as long as the caller's signal.
   const controller = new AbortController();
-  const follow = (source: AbortSignal): (() => void) => {
-    const abort = (): void => controller.abort(source.reason);
-    if (source.aborted) abort();
-    return onAbort(source, abort);
-  };
+  const abort = (reason: Error): void => controller.abort(reason);
   // This lasts until the release, which thereby stops work that the function has left running.
-  follow(leadershipSignal);
-  const stopFollowingCaller = follow(callerSignal);
+  forwardAbort(leadershipSignal, abort);
+  const stopFollowingCaller = forwardAbort(callerSignal, abort);
   try {
     return await fn({ signal: controller.signal, fencingToken, set });
   } finally {
     stopFollowingCaller();
   }
+}
+
+/** Calls `abort` when the source aborts, or now if it has. Returns a function that cancels that. */
+function forwardAbort(source: AbortSignal, abort: (reason: Error) => void): () => void {
+  if (source.aborted) abort(source.reason);
+  return onAbort(source, () => abort(source.reason));
 }
 
 function toLeadership(heldLock: AcquiredLock): api.Leadership {

@@ -9,6 +9,7 @@ import type { Time } from '../../common/lib/environment.js';
 import { sleep, withTimeout } from '../../common/lib/time/timeout.js';
 import { clientClosedError } from '../core/errors.js';
 import { ObservableValue } from '../core/observable.js';
+import { Handovers } from '../lifecycle/handovers.js';
 import { RELEASE_WAIT_MS_MAX } from '../limits.js';
 
 /** A lock, permit, leadership or key that is held. */
@@ -25,12 +26,13 @@ export interface StopResult {
 }
 
 export class Holders {
+  readonly handovers: Handovers;
   readonly #time: Time;
   readonly #functions = new Set<Holder>();
   /** The locks that the application releases itself. */
   readonly #handles = new Set<Holder>();
   readonly #count = new ObservableValue(0);
-  readonly #isClosed = new ObservableValue(false);
+  readonly #phase = new ObservableValue<'open' | 'drained' | 'closed'>('open');
   readonly #stopController = new AbortController();
   /** The functions from which the running code was called, outermost first. */
   readonly #callers = new AsyncLocalStorage<readonly Holder[]>();
@@ -38,6 +40,7 @@ export class Holders {
 
   constructor(time: Time) {
     this.#time = time;
+    this.handovers = new Handovers(time);
   }
 
   /** Aborts when the client begins to close. Nothing may be acquired after that. */
@@ -79,6 +82,12 @@ export class Holders {
     return this.#add(this.#handles, holder);
   }
 
+  /** Resolves when the application has released the handle, or after the timeout. */
+  async waitForRelease(holder: Holder, timeoutMs: number): Promise<void> {
+    const released = this.#count.waitFor(() => !this.#handles.has(holder));
+    await withTimeout(this.#time, timeoutMs, released);
+  }
+
   /**
    * Aborts the signals of all functions, and waits for them to return. After a process signal, it
    * does the same for handles, because the application has not chosen the moment.
@@ -86,6 +95,7 @@ export class Holders {
   async stop(timeoutMs: number, isProcessSignal: boolean): Promise<StopResult> {
     const reason = clientClosedError();
     this.#stopController.abort(reason);
+    this.handovers.begin(reason);
     const handles = isProcessSignal ? this.#handles : new Set<Holder>();
     for (const holder of [...this.#functions, ...handles]) holder.abort(reason);
     await Promise.all([
@@ -101,17 +111,28 @@ export class Holders {
     this.#count.close(-1);
   }
 
+  /** Records that the servers have shut down after a signal. The application may close later. */
+  markDrained(): void {
+    this.#phase.set('drained');
+  }
+
   markClosed(): void {
-    this.#isClosed.close(true);
+    this.#phase.close('closed');
   }
 
   /**
-   * Resolves when a call that was ended by the close may settle. Its caller may exit the process,
-   * so that is after the close, unless the close is waiting for this caller. The timer keeps a
-   * caller that retries in a loop from blocking the event loop.
+   * Resolves when a call that was ended by the close or the drain may settle. Its caller may exit the
+   * process, so that is after the close, unless the close is waiting for this caller. An application
+   * that handles the signal itself may await the call before it closes the client, so the call then
+   * settles when `callerSignal` aborts or, without one, when the servers have shut down. The timer
+   * keeps a caller that retries in a loop from blocking the event loop.
    */
-  async waitUntilClosed(): Promise<void> {
-    if (!this.isInsideFunction) await this.#isClosed.waitFor((isClosed) => isClosed);
+  async waitUntilClosed(callerSignal?: AbortSignal): Promise<void> {
+    if (!this.isInsideFunction) {
+      const lastPhase = callerSignal === undefined ? 'drained' : 'closed';
+      await this.#phase.waitFor((phase) => phase === lastPhase, callerSignal);
+      if (this.stopSignal.aborted) await this.#phase.waitFor((phase) => phase === 'closed');
+    }
     await sleep(this.#time, 0);
   }
 

@@ -52,7 +52,7 @@ function createLockMethods<Handle extends object>(
       return authErrors.lastError;
     },
     async acquire(options: LockOptions = {}) {
-      const acquiredLock = (await acquireLock(options)).handOver();
+      const acquiredLock = (await acquireLock(options)).passToApplication();
       const release = (): Promise<void> => acquiredLock.release();
       return { ...toHandle(acquiredLock.queueNode), release, [Symbol.asyncDispose]: release };
     },

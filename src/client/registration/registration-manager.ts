@@ -78,7 +78,7 @@ export class Registrations {
     return this.#pool.connections;
   }
 
-  get shutdowns(): Pick<ShutdownManager, 'handlesSignals' | 'longestTimeoutMs'> {
+  get shutdowns(): Pick<ShutdownManager, 'handlesSignals' | 'functionTimeoutMs'> {
     return this.#shutdowns;
   }
 

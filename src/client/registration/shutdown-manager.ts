@@ -7,6 +7,7 @@
  */
 import type { Time } from '../../common/lib/environment.js';
 import { GracefulShutdown } from '../lifecycle/graceful-shutdown.js';
+import type { Handovers } from '../lifecycle/handovers.js';
 import { PortDrainer } from '../lifecycle/port-drainer.js';
 import { getGracefulShutdown } from '../lifecycle/server-drainer.js';
 import type { SignalSubscriber } from '../lifecycle/signals.js';
@@ -18,6 +19,11 @@ import type { ResolvedTarget } from './resolve-target.js';
 export interface ShutdownManagerDeps {
   readonly time: Time;
   readonly log: api.ClientLogger;
+  readonly handovers: Handovers;
+  /** The client's own deadline for the functions that run under its locks. */
+  readonly shutdownTimeoutMs?: number | undefined;
+  /** Called when the SDK has done all that a signal makes it do. */
+  onSignalHandled(): void;
   /** Subscribes to SIGTERM and SIGINT, and returns a function that unsubscribes. */
   readonly onShutdownSignal?: (subscriber: SignalSubscriber) => () => void;
   /**
@@ -46,7 +52,7 @@ export class ShutdownManager {
   readonly #signalBindings = new Set<Binding>();
   #unsubscribe: (() => void) | undefined;
   /** The longest `shutdownTimeoutMs` that any registration has set. */
-  longestTimeoutMs: number | undefined;
+  #longestTimeoutMs: number | undefined;
 
   constructor(deps: ShutdownManagerDeps, registrations: ReadonlySet<ServiceRegistration>) {
     this.#deps = deps;
@@ -72,9 +78,9 @@ export class ShutdownManager {
     };
     this.#bindings.set(registration, binding);
     if (timeoutMs !== undefined)
-      this.longestTimeoutMs = Math.max(this.longestTimeoutMs ?? 0, timeoutMs);
+      this.#longestTimeoutMs = Math.max(this.#longestTimeoutMs ?? 0, timeoutMs);
     const shutdown = getServerShutdown(binding);
-    if (shutdown !== undefined) join(binding, shutdown);
+    if (shutdown !== undefined) this.#join(binding, shutdown);
     if (signals === false || isStatic === true) return;
     this.#signalBindings.add(binding);
     this.#unsubscribe ??= this.#subscribe();
@@ -97,6 +103,11 @@ export class ShutdownManager {
     return this.#signalBindings.size > 0;
   }
 
+  /** Time that the functions under the client's locks get to return in a shutdown. */
+  get functionTimeoutMs(): number {
+    return this.#deps.shutdownTimeoutMs ?? this.#longestTimeoutMs ?? SHUTDOWN_TIMEOUT_MS_DEFAULT;
+  }
+
   isShutdownRequested(registration: ServiceRegistration): boolean {
     return this.#bindings.get(registration)!.done !== undefined;
   }
@@ -117,7 +128,7 @@ export class ShutdownManager {
       const shutdown =
         getServerShutdown(binding) ??
         new GracefulShutdown(() => new PortDrainer(closeFunctions), this.#deps.time);
-      for (const other of group) if (other.shutdown === undefined) join(other, shutdown);
+      for (const other of group) if (other.shutdown === undefined) this.#join(other, shutdown);
     }
     await binding.shutdown!.end();
   }
@@ -152,6 +163,7 @@ export class ShutdownManager {
   #subscribe(): (() => void) | undefined {
     return this.#deps.onShutdownSignal?.({
       shutDown: async () => {
+        this.#deps.handovers.begin();
         // A port without `close` comes last, because it may join the shutdown of its server.
         const bindings = [...this.#signalBindings].sort((a, b) => +canClose(b) - +canClose(a));
         const shutdowns = bindings.map(({ registration }) =>
@@ -165,6 +177,23 @@ export class ShutdownManager {
       releaseResources: async () => {
         if (this.#registrations.size === 0) await this.#deps.close();
       },
+      onHandled: () => this.#deps.onSignalHandled(),
+    });
+  }
+
+  #join(binding: Binding, shutdown: GracefulShutdown): void {
+    const { registration, monitor, timeoutMs } = binding;
+    binding.shutdown = shutdown;
+    binding.leaveShutdown = shutdown.add({
+      announceDraining: () => {
+        // A probe of the closing server would report the instance as DOWN.
+        monitor?.stop();
+        const handedOver = this.#deps.handovers.waitUntilDone(this.functionTimeoutMs);
+        return Promise.allSettled([registration.announceDrain(), handedOver]);
+      },
+      remove: () => registration.close(),
+      timeoutMs:
+        timeoutMs ?? (canClose(binding) ? SHUTDOWN_TIMEOUT_MS_DEFAULT : PORT_WAIT_MS_DEFAULT),
     });
   }
 }
@@ -175,19 +204,4 @@ function canClose({ server, adapter, close }: Binding): boolean {
 
 function getServerShutdown({ server, adapter }: Binding): GracefulShutdown | undefined {
   return server === undefined ? adapter?.getShutdown() : getGracefulShutdown(server);
-}
-
-function join(binding: Binding, shutdown: GracefulShutdown): void {
-  const { registration, monitor, timeoutMs } = binding;
-  binding.shutdown = shutdown;
-  binding.leaveShutdown = shutdown.add({
-    announceDraining: () => {
-      // A probe of the closing server would report the instance as DOWN.
-      monitor?.stop();
-      return registration.announceDrain();
-    },
-    remove: () => registration.close(),
-    timeoutMs:
-      timeoutMs ?? (canClose(binding) ? SHUTDOWN_TIMEOUT_MS_DEFAULT : PORT_WAIT_MS_DEFAULT),
-  });
 }
