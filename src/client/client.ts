@@ -61,7 +61,7 @@ import { OpenViewTracker, ServiceDiscovery } from './discovery/discovery.js';
 import { createDiskCache, type DiskCache } from './discovery/disk-cache.js';
 import { LagReporter } from './discovery/lag-reporter.js';
 import type { SignalSubscriber } from './lifecycle/signals.js';
-import { SEMAPHORE_LIMIT_MAX } from './limits.js';
+import { SEMAPHORE_LIMIT_MAX, TIMEOUT_MS_DEFAULT } from './limits.js';
 import { NodeValue } from './node-value.js';
 import type { ClientConfig } from './options.js';
 import { createElection } from './recipes/election.js';
@@ -185,7 +185,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       time,
       open: () => this.#openRecipeSession(),
     });
-    const { log, timeoutMs, label } = config;
+    const { log, timeoutMs = TIMEOUT_MS_DEFAULT, label } = config;
     const watch: RecipeDeps['watch'] = (path, signal, scope = 'children') =>
       this.#watch(path, { scope, signal, root: config.root, retryIfDenied: true });
     const recipeOptions = { log, timeoutMs, label, createTimeoutError: this.#createTimeoutError };
@@ -300,7 +300,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     );
     this.#sessions.add(connection);
     try {
-      const { time, timeoutMs } = this.#context;
+      const { time, timeoutMs = TIMEOUT_MS_DEFAULT } = this.#context;
       await waitUntilOpen(connection, { time, timeoutMs, signal });
     } catch (error) {
       this.#sessions.delete(connection);

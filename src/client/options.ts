@@ -22,7 +22,7 @@ export interface ClientConfig
     ClientOptions,
     'token' | 'insecure' | 'signal' | 'sessionStore' | 'shutdownTimeoutMs'
   > {
-  readonly timeoutMs: number;
+  readonly timeoutMs: number | undefined;
   readonly learnMembers: boolean;
   readonly failFast: boolean;
   readonly inspectOnly: boolean;
@@ -39,19 +39,17 @@ export interface ClientConfig
   readonly log: ClientLogger;
 }
 
-const TIMEOUT_MS_DEFAULT = 5_000;
-
 /**
  * Validates the options of `connect` and applies defaults. Throws INVALID_ARGUMENT if an option is
  * invalid.
  */
 export function resolveClientConfig(options: ClientOptions): ClientConfig {
   checkOptions('connect', options);
-  const { timeoutMs = TIMEOUT_MS_DEFAULT, learnMembers = true, failFast = false } = options;
+  const { timeoutMs, learnMembers = true, failFast = false } = options;
   const { label = defaultLabel(), namespace = process.env.ROLLCALL_NAMESPACE ?? '' } = options;
   const { root, locality, backoff = {}, tls, token, insecure, cacheDir, logger, signal } = options;
   const { shutdownTimeoutMs, inspectOnly = false } = options;
-  checkDurationMs('timeoutMs', timeoutMs);
+  if (timeoutMs !== undefined) checkDurationMs('timeoutMs', timeoutMs);
   if (shutdownTimeoutMs !== undefined) checkDurationMs('shutdownTimeoutMs', shutdownTimeoutMs);
   check('learnMembers', typeof learnMembers === 'boolean', 'true or false');
   check('failFast', typeof failFast === 'boolean', 'true or false');

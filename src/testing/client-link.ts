@@ -105,6 +105,7 @@ class LinkChannel implements Channel {
     const deliver = (call: () => void): void => this.#whileOpen(() => isClosed || call());
     const linkHandler: StreamHandler = {
       onFrame: (frame) => deliver(() => handler.onFrame(frame)),
+      onTransfer: (ageMs) => deliver(() => handler.onTransfer(ageMs)),
       onDrain: () => deliver(() => handler.onDrain()),
       onEnd: (error) => deliver(() => handler.onEnd(error)),
     };

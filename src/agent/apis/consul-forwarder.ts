@@ -168,7 +168,7 @@ export class ConsulForwarder {
     kind: 'read' | 'repeatable' | 'once',
     signal?: AbortSignal,
   ): Promise<CompatResponse> {
-    const timeoutMs = this.#isInOutage ? OUTAGE_TIMEOUT_MS : REQUEST_TIMEOUT_MS_DEFAULT;
+    const timeoutMs = this.#isInOutage ? OUTAGE_TIMEOUT_MS : undefined;
     try {
       const response = await this.#client.forwardConsul(message, { kind, timeoutMs, signal });
       [this.#isInOutage, this.#hasConnected] = [false, true];

@@ -38,7 +38,10 @@ export type { MemberStatusView, MemberSummary } from '../../common/rpc/response-
 
 /** Options for `connect`. The defaults suit most applications. */
 export interface ClientOptions {
-  /** Default timeout in milliseconds for calls that do not set their own. Default: 5000. */
+  /**
+   * Timeout in milliseconds for calls that do not set their own. If neither is set, each request has
+   * 5000 ms, which start again while a large message is crossing a slow link.
+   */
   readonly timeoutMs?: number | undefined;
   /**
    * How long closing the client waits for the functions that run under its locks, in milliseconds.

@@ -34,7 +34,8 @@ export class BlockingQueries {
     queries.add(query);
     if (!this.#pending.has(channel)) void this.#monitor(channel, queries);
     const { clusterEpoch } = clientState.cluster;
-    const options = { timeoutMs, clusterEpoch, signal: query.signal };
+    const onTransfer = (ageMs: number): void => clientState.recordTransfer(channel, ageMs);
+    const options = { timeoutMs, clusterEpoch, onTransfer, signal: query.signal };
     const removeListener = onAbort(signal, () => query.abort());
     const response = await channel
       .callUnary(internalServices.Agent.ForwardConsul, request, options)
@@ -53,6 +54,8 @@ export class BlockingQueries {
       await channel
         .callUnary(services.Cluster.Status, {}, { timeoutMs: PROBE_TIMEOUT_MS })
         .catch(() => {
+          // The probe may be waiting behind a large response.
+          if (clientState.isTransferring(channel)) return;
           for (const query of queries) query.abort();
           clientState.probe(channel);
         });

@@ -46,7 +46,10 @@ export interface Channel {
 }
 
 export interface UnaryCallOptions {
+  /** The time that the member has to respond, and then to send each further part of its response. */
   readonly timeoutMs: number;
+  /** See `StreamHandler.onTransfer`. */
+  readonly onTransfer?: (ageMs: number) => void;
   readonly isWrite?: boolean;
   readonly signal?: AbortSignal | undefined;
   /**
@@ -72,6 +75,8 @@ export interface ChannelStream {
 
 export interface StreamHandler {
   onFrame(frame: StreamResponse): void;
+  /** Called for each part of a message that arrives in several, with the message's age. */
+  onTransfer(ageMs: number): void;
   onDrain(): void;
   /** Called once when the member or the network ends the stream. Never called after `close`. */
   onEnd(error: RollcallError): void;

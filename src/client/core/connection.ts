@@ -47,7 +47,8 @@ import { WatchSet } from './watch-set.js';
 export interface ConnectionOptions extends SessionStreamDeps {
   readonly entropy: Entropy;
   readonly session: SessionConfig;
-  readonly timeoutMs: number;
+  /** The timeout of the calls that have none of their own, if the application has set one. */
+  readonly timeoutMs: number | undefined;
   readonly failFast: boolean;
   /** Human-readable description of the client, attached to its session. */
   readonly label: string;
@@ -134,6 +135,7 @@ export class Connection {
         if (this.#outbox.hasUnsent) onChanged();
         else this.#armTimer(this.#stream.activity.lastFrameAtMs);
       },
+      onSlowTransfer: () => this.#outbox.recordSlowTransfer(time.nowMs()),
       onDrain: onChanged,
       onProtocolError: (error) => this.#onProtocolError(error),
       onAuthFailure: (error) => this.#onAuthFailure(error),
@@ -178,7 +180,7 @@ export class Connection {
     const { timeoutMs = this.#options.timeoutMs } = options;
     const operation = new Operation<T>(plan, timeoutMs);
     const promise = operation.createPromise();
-    const rejection = this.#getRejection(timeoutMs, options.signal);
+    const rejection = this.#getRejection(operation.timeoutMs, options.signal);
     if (rejection !== undefined) operation.fail(rejection);
     else this.#accept(operation as Operation, options.signal);
     return promise;
@@ -584,6 +586,7 @@ export class Connection {
     operationTimeoutError(
       operation,
       this.#stream.hasReceivedFrame ? undefined : this.#options.clientState.lastError,
+      this.#outbox.isDelayedByTransfer(operation, this.#time.nowMs()),
     );
 
   #onTimer(wasProcessPaused: boolean, lateMs: number): void {

@@ -3,7 +3,7 @@
  * signal. All timers and listeners are removed when the wait ends.
  */
 
-import type { Time } from '../../common/lib/environment.js';
+import type { Cancel, Time } from '../../common/lib/environment.js';
 import { startTimer } from '../../common/lib/time/timeout.js';
 
 export interface DeadlineOptions {
@@ -17,20 +17,25 @@ export interface DeadlineOptions {
 
 /**
  * Runs `wait` with a signal that aborts on timeout or cancellation. The timer keeps the process
- * alive until then.
+ * alive until then. `restart` grants the whole timeout again.
  */
 export async function withDeadline<T>(
   { time, timeoutMs, signal, closeSignal }: DeadlineOptions,
-  wait: (deadlineSignal: AbortSignal) => Promise<T>,
+  wait: (deadlineSignal: AbortSignal, restart: () => void) => Promise<T>,
 ): Promise<T> {
   const controller = new AbortController();
   const signals = [signal, closeSignal].filter((source) => source !== undefined);
   const abort = (): void => controller.abort(signals.find(({ aborted }) => aborted)?.reason);
-  const cancelTimer = timeoutMs === undefined ? undefined : startTimer(time, timeoutMs, abort);
+  let cancelTimer: Cancel | undefined;
+  const restart = (): void => {
+    cancelTimer?.();
+    if (timeoutMs !== undefined) cancelTimer = startTimer(time, timeoutMs, abort);
+  };
+  restart();
   const listenerRemovers = signals.map((source) => onAbort(source, abort));
   if (signals.some(({ aborted }) => aborted)) abort();
   try {
-    return await wait(controller.signal);
+    return await wait(controller.signal, restart);
   } finally {
     cancelTimer?.();
     for (const removeListener of listenerRemovers) removeListener();
@@ -39,11 +44,13 @@ export async function withDeadline<T>(
 
 /**
  * Shares one timeout across the steps of a multi-step call. Each step gets the time that remains.
+ * Without a timeout each step has its own default, because their number grows with the data.
  */
-export function createSharedDeadline(
-  timeoutMs: number,
+export function createSharedDeadline<TimeoutMs extends number | undefined>(
+  timeoutMs: TimeoutMs,
   nowMs: () => number,
-): { readonly nextTimeoutMs: () => number } {
+): { readonly nextTimeoutMs: () => number | TimeoutMs } {
+  if (timeoutMs === undefined) return { nextTimeoutMs: () => timeoutMs };
   const deadlineMs = nowMs() + timeoutMs;
   let isFirst = true;
   const nextTimeoutMs = (): number => {

@@ -34,10 +34,15 @@ export function unreachableError(
 export function operationTimeoutError(
   { outcome, timeoutMs }: Operation,
   disconnectError: RollcallError | undefined,
+  isDelayedByTransfer = false,
 ): RollcallError {
   if (outcome === 'not-applied' && disconnectError !== undefined)
     return unreachableError(outcome, disconnectError);
-  return new RollcallError('TIMEOUT', `request timed out after ${timeoutMs} ms`, { outcome });
+  const hint = isDelayedByTransfer
+    ? ' while a large message was crossing a slow link: raise the timeout, or set none'
+    : '';
+  const text = `request timed out after ${timeoutMs} ms${hint}`;
+  return new RollcallError('TIMEOUT', text, { outcome });
 }
 
 /**

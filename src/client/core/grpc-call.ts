@@ -9,15 +9,18 @@ import {
   type OutgoingHttpHeaders,
 } from 'node:http2';
 import { unescape as decodePercents } from 'node:querystring';
-import { realTimers } from '../../common/lib/time/system-clock.js';
+import { realTimers, systemTime } from '../../common/lib/time/system-clock.js';
 import { frameMessage, MessageReader } from '../../common/rpc/grpc-framing.js';
 import type { Method, Outgoing } from '../../common/rpc/message-types.js';
+import { TransferTimer } from '../../common/rpc/transfer-timer.js';
 import { RECEIVE_BYTES_MAX } from '../limits.js';
 import { type CallStatus, CONNECTION_LOST, STATUS } from './call-status.js';
 
 export interface CallListener<Response> {
   onHeaders?(headers: IncomingHttpHeaders): void;
   onMessage(message: Response): void;
+  /** Called for each chunk of a message that arrives in several, with the message's age. */
+  onTransfer?(ageMs: number, bytes: number): void;
   onDrain?(): void;
   onEnd(status: CallStatus): void;
 }
@@ -45,6 +48,7 @@ export class GrpcCall<Request, Response> {
   readonly #method: Method<Request, Response>;
   readonly #listener: CallListener<Response>;
   readonly #reader = new MessageReader(RECEIVE_BYTES_MAX);
+  readonly #transferTimer = new TransferTimer(systemTime);
   #stream: ClientHttp2Stream | undefined;
   /** The messages that were sent before the connection was established. */
   #queued: Buffer[] = [];
@@ -149,6 +153,8 @@ export class GrpcCall<Request, Response> {
     if (this.#isEnded) return;
     const messages = this.#reader.read(chunk);
     if (messages === undefined) return this.end(TOO_LARGE);
+    const ageMs = this.#transferTimer.recordChunk(messages.length, this.#reader.bufferedBytes);
+    if (ageMs !== undefined) this.#listener.onTransfer?.(ageMs, chunk.length);
     for (let i = 0; i < messages.length && !this.#isEnded; i++) {
       let message: Response;
       try {

@@ -116,6 +116,7 @@ class GrpcChannel implements Channel {
         writes.onReceived(frame);
         if (isOpen) handler.onFrame(frame);
       },
+      onTransfer: (ageMs) => isOpen && handler.onTransfer(ageMs),
       onDrain: () => isOpen && handler.onDrain(),
       onEnd: (status) => {
         cancelTimer?.();
@@ -145,7 +146,7 @@ class GrpcChannel implements Channel {
   callUnary<Request, Response>(
     method: Method<Request, Response>,
     request: Outgoing<Request>,
-    { timeoutMs, signal, isWrite, clusterEpoch = '' }: UnaryCallOptions,
+    { timeoutMs, signal, isWrite, onTransfer, clusterEpoch = '' }: UnaryCallOptions,
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       const headers = this.#createHeaders(clusterEpoch);
@@ -156,6 +157,11 @@ class GrpcChannel implements Channel {
         onMessage: (message) => {
           response = message;
         },
+        onTransfer: (ageMs) => {
+          cancelTimer();
+          cancelTimer = startTimer();
+          onTransfer?.(ageMs);
+        },
         onEnd: (status) => {
           cancelTimer();
           signal?.removeEventListener('abort', cancel);
@@ -165,7 +171,8 @@ class GrpcChannel implements Channel {
         },
       });
       const cancel = (): void => call.end(CANCELLED);
-      const cancelTimer = systemTime.after(timeoutMs, () => call.end(DEADLINE_EXCEEDED));
+      const startTimer = () => systemTime.after(timeoutMs, () => call.end(DEADLINE_EXCEEDED));
+      let cancelTimer = startTimer();
       signal?.addEventListener('abort', cancel, { once: true });
       call.send(request);
       call.halfClose();

@@ -7,8 +7,10 @@ import type { ClientHttp2Session, OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { runOutsideContext } from '../../common/lib/async/async-context.js';
-import { realTimers, TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
+import { realTimers, systemTime, TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
 import type { Method } from '../../common/rpc/message-types.js';
+import { ReceiveWindow } from '../../common/rpc/receive-window.js';
+import { INITIAL_WINDOW_BYTES } from '../limits.js';
 import { type CallStatus, CONNECTION_LOST, STATUS } from './call-status.js';
 import { type CallListener, GrpcCall } from './grpc-call.js';
 import { type DialListener, MemberDialer } from './member-dialer.js';
@@ -45,6 +47,9 @@ export class GrpcConnection {
   #keepAlive: NodeJS.Timeout | undefined;
   #socket: Socket | undefined;
   #session: ClientHttp2Session | undefined;
+  #window: ReceiveWindow | undefined;
+  /** True from a ping until the member responds, or sends a part of a message that may delay that. */
+  #isPingPending = false;
   /** The status of new calls, once the connection has failed or was closed. */
   #failure: CallStatus | undefined;
 
@@ -68,7 +73,12 @@ export class GrpcConnection {
       if (this.#calls.size === 0) this.#onIdle();
       listener.onEnd(status);
     };
-    const call = new GrpcCall(method, headers, { ...listener, onEnd });
+    const onTransfer = (ageMs: number, bytes: number): void => {
+      this.#isPingPending = false;
+      this.#window?.record(bytes, systemTime.nowMs());
+      listener.onTransfer?.(ageMs, bytes);
+    };
+    const call = new GrpcCall(method, headers, { ...listener, onTransfer, onEnd });
     this.#calls.add(call);
     this.#ensureDialed();
     if (this.#session !== undefined) this.#session.ref();
@@ -106,6 +116,7 @@ export class GrpcConnection {
     this.isConnected = true;
     this.#session = session;
     this.#socket = socket;
+    this.#window = new ReceiveWindow(session, INITIAL_WINDOW_BYTES);
     if (this.#calls.size > 0) session.ref();
     this.#releaseKeepAlive();
     this.#startPings(session);
@@ -128,12 +139,11 @@ export class GrpcConnection {
   }
 
   #startPings(session: ClientHttp2Session): void {
-    let isAnswered = true;
     const ping = (): void => {
-      if (!isAnswered || session.destroyed) return session.destroy();
-      isAnswered = false;
+      if (this.#isPingPending || session.destroyed) return session.destroy();
+      this.#isPingPending = true;
       session.ping(() => {
-        isAnswered = true;
+        this.#isPingPending = false;
       });
     };
     // After a pause of this process, the response may be waiting in the socket.

@@ -15,6 +15,7 @@ import type { MemberInfo } from '../../common/gen/index.js';
 import { type Backoff, backoffDelayMs, equalJitterDelayMs } from '../../common/lib/backoff.js';
 import type { Random, Time } from '../../common/lib/environment.js';
 import { messageWithoutCode, type RollcallError } from '../../common/model/errors.js';
+import { QUIET_MS_MAX } from '../../common/model/stream-liveness.js';
 import { services } from '../../common/rpc/service-definitions.js';
 import { OUTAGE_WARNING_MS } from '../limits.js';
 import type { ClientDescription, ClientLogger, ClientState } from '../types.js';
@@ -58,6 +59,8 @@ interface MemberLink {
   queueWaitMs: number;
   firstResponseAtMs?: number;
   lastResponseAtMs?: number;
+  /** Until this time, a transfer on the connection explains any silence of the member. */
+  busyUntilMs: number;
   isConnected: boolean;
   /**
    * The authentication error that the member returned before closing the connection. It is reported
@@ -225,6 +228,27 @@ export class MemberConnections {
   /** Records a further message on a stream whose first one went through `recordResponse`. */
   recordActivity(nowMs: number): void {
     if (this.#active !== undefined) this.#active.lastResponseAtMs = nowMs;
+  }
+
+  /**
+   * Records that a part of a large message has crossed the link, in either direction. A failover
+   * would start that message again, so the longer it has taken, the longer a pause is tolerated, as
+   * when TCP recovers from a loss. Whole messages say nothing about the other streams, which a
+   * proxy may have sent to other members.
+   */
+  recordTransfer(channel: Channel, ageMs: number): void {
+    const link = this.#active;
+    if (link?.channel !== channel) return;
+    const nowMs = this.#options.time.nowMs();
+    const pauseMs = SILENCE_MS_MAX + Math.min(ageMs, QUIET_MS_MAX);
+    link.lastResponseAtMs = nowMs;
+    link.busyUntilMs = Math.max(link.busyUntilMs, nowMs + pauseMs);
+  }
+
+  /** Returns whether a large message explains why responses on the channel are late. */
+  isTransferring(channel: Channel): boolean {
+    const link = this.#active;
+    return link?.channel === channel && this.#options.time.nowMs() < link.busyUntilMs;
   }
 
   /**
@@ -415,6 +439,9 @@ export class MemberConnections {
     if (reason === undefined) {
       this.#failedCandidates = 0;
       this.#closeCandidate();
+    } else if (reason.kind === 'silent' && this.isTransferring(active.channel)) {
+      this.#closeCandidate();
+      this.#timer.fireBy(active.busyUntilMs);
     } else if (candidate === undefined) this.#dialCandidate(active, reason, nowMs);
     else if (!candidate.isConnected) this.#awaitCandidate(active, candidate, reason);
     else if (reason.kind === 'unhealthy') void this.#checkHealth(active, candidate);
@@ -541,7 +568,8 @@ export class MemberConnections {
     this.#options.endpoints.recordDial(endpoint);
     const channel = this.#options.open(endpoint);
     const dialedAtMs = this.#options.time.nowMs();
-    const link = { channel, dialedAtMs, queueWaitMs: Number.POSITIVE_INFINITY, isConnected: false };
+    const queueWaitMs = Number.POSITIVE_INFINITY;
+    const link = { channel, dialedAtMs, queueWaitMs, busyUntilMs: 0, isConnected: false };
     channel.connect({
       onConnected: () => this.#onConnected(link),
       onFailed: (error) =>

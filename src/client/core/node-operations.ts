@@ -33,8 +33,8 @@ import { TreeWatch } from './watch.js';
 export interface TreeCallsOptions {
   readonly root: PathPrefix;
   readonly time: Time;
-  /** Default timeout for calls that do not set their own. */
-  readonly timeoutMs: number;
+  /** The timeout of the calls that have none of their own, if the application has set one. */
+  readonly timeoutMs: number | undefined;
 }
 
 export class TreeCalls implements api.Tree {

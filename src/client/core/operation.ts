@@ -6,9 +6,13 @@
  */
 import type { OperationResponse, StreamOperation } from '../../common/gen/index.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
+import { TIMEOUT_MS_DEFAULT } from '../limits.js';
 
 export type OperationBody = Outgoing<
-  Omit<StreamOperation, 'id' | 'seq' | 'timeoutMs' | 'proposalTimeoutMs' | 'operation'>
+  Omit<
+    StreamOperation,
+    'id' | 'seq' | 'timeoutMs' | 'proposalTimeoutMs' | 'excludesUpload' | 'operation'
+  >
 >;
 
 /** The wire message of an operation. `id` and `seq` are filled in when it is sent. */
@@ -17,6 +21,7 @@ export type OperationMessage = {
   seq: number;
   timeoutMs: number;
   proposalTimeoutMs?: number;
+  excludesUpload?: boolean;
 } & OperationBody;
 
 export interface OperationPlan<T> {
@@ -68,6 +73,8 @@ export class Operation<T = unknown> implements DeadlineEntry {
   readonly isCleanup: boolean;
   readonly bytes: number;
   readonly timeoutMs: number;
+  /** True if the application has set no timeout, so that a slow transfer extends the deadline. */
+  readonly hasDefaultTimeout: boolean;
   readonly parseResponse: (response: OperationResponse) => T;
   /** Position of the operation in its connection's call order. */
   order = 0;
@@ -89,6 +96,7 @@ export class Operation<T = unknown> implements DeadlineEntry {
   rejectionCount = 0;
   /** Number of times that a stream broke while this was the only operation in flight. */
   streamBreakCount = 0;
+  startedAtMs = 0;
   dueMs = 0;
   list: DeadlineList | undefined;
   previous: DeadlineEntry | undefined;
@@ -97,14 +105,15 @@ export class Operation<T = unknown> implements DeadlineEntry {
   #reject: ((error: unknown) => void) | undefined;
   #onSettled: (() => void) | undefined;
 
-  constructor(plan: OperationPlan<T>, timeoutMs: number) {
+  constructor(plan: OperationPlan<T>, timeoutMs: number | undefined) {
     this.message = plan.message;
     this.isWrite = plan.isWrite;
     this.isSessionlessWrite = plan.isSessionlessWrite === true;
     this.isCleanup = plan.isCleanup === true;
     this.bytes = plan.bytes;
     this.parseResponse = plan.parseResponse;
-    this.timeoutMs = timeoutMs;
+    this.hasDefaultTimeout = timeoutMs === undefined;
+    this.timeoutMs = timeoutMs === undefined ? TIMEOUT_MS_DEFAULT : timeoutMs;
   }
 
   /** Creates the promise for the operation's result. Must be called only once. */

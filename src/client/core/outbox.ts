@@ -18,8 +18,11 @@ import { onAbort } from './deadline.js';
 import { abortedError, responseLostError, withOutcome } from './errors.js';
 import type { DeadlineEntry, DeadlineList, Operation, OperationMessage } from './operation.js';
 
-/** Maximum frame size, well below a member's message size limit. */
-export const FRAME_BYTES_MAX = 512 * 1024;
+/**
+ * Maximum size of a frame with several operations. A member reads only whole frames, so on a slow
+ * link a larger one would delay its first operations, and the next heartbeat.
+ */
+export const FRAME_BYTES_MAX = 64 * 1024;
 export const FRAME_OPERATIONS_MAX = 1024;
 /** Maximum number of in-flight requests. A member accepts 20,000. */
 const IN_FLIGHT_OPERATIONS_MAX = 8192;
@@ -72,6 +75,8 @@ export class Outbox {
   readonly #deadlines = new DeadlineQueue<Operation>();
   /** The registration that was sent with a request to open the session, until that is open. */
   #firstRegistration: Operation | undefined;
+  /** When a slow transfer on the stream last made progress. */
+  #transferAtMs = Number.NEGATIVE_INFINITY;
 
   /** Number of operations sent on the current stream that have no response yet. */
   get inFlightCount(): number {
@@ -171,6 +176,7 @@ export class Outbox {
   /** Queues an operation and returns its deadline. */
   add(operation: Operation, nowMs: number, signal?: AbortSignal | undefined): number {
     this.push(operation);
+    operation.startedAtMs = nowMs;
     if (signal !== undefined) {
       const onAborted = (): void => this.giveUp(operation, abortedError(signal, operation.outcome));
       operation.onSettled(onAbort(signal, onAborted));
@@ -299,9 +305,31 @@ export class Outbox {
   }
 
   expire(nowMs: number, createError: (operation: Operation) => RollcallError): void {
-    for (const operation of this.#deadlines.takeDue(nowMs)) {
-      this.giveUp(operation, createError(operation));
-    }
+    for (const operation of this.#deadlines.takeDue(nowMs))
+      if (!this.#extendDeadline(operation, nowMs)) this.giveUp(operation, createError(operation));
+  }
+
+  recordSlowTransfer(nowMs: number): void {
+    this.#transferAtMs = nowMs;
+  }
+
+  /** Returns whether a slow transfer has made progress within the operation's timeout. */
+  isDelayedByTransfer({ timeoutMs }: Operation, nowMs: number): boolean {
+    return nowMs - this.#transferAtMs < timeoutMs;
+  }
+
+  /**
+   * Restarts a default timeout while a slow transfer delays the stream, because no fixed time suits
+   * every size and link. Returns false if the deadline stays.
+   */
+  #extendDeadline(operation: Operation, nowMs: number): boolean {
+    const { hasDefaultTimeout, isAwaited, startedAtMs, timeoutMs } = operation;
+    if (!hasDefaultTimeout || !isAwaited || !this.isDelayedByTransfer(operation, nowMs))
+      return false;
+    if (nowMs + timeoutMs > startedAtMs + REQUEST_TIMEOUT_MS_MAX) return false;
+    this.#deadlines.remove(operation);
+    this.#deadlines.add(operation, nowMs);
+    return true;
   }
 
   /**
@@ -315,6 +343,7 @@ export class Outbox {
       const operation = this.#operations[this.#cursor]!;
       if (operation.message.seq > 0 || !isLate(operation) || isLate(this.#operations.at(-1)!))
         return;
+      if (this.#extendDeadline(operation, nowMs)) return;
       this.giveUp(operation, createError(operation));
     }
   }
@@ -467,8 +496,11 @@ export class Outbox {
     if (operation.isWrite && !operation.isAwaited) operation.convertToSkip();
     const { message } = operation;
     message.id = ++this.#lastId;
-    if (operation.isAwaited && (operation.isWrite || operation.isSessionlessWrite))
+    this.#extendDeadline(operation, nowMs);
+    if (operation.isAwaited && (operation.isWrite || operation.isSessionlessWrite)) {
       message.proposalTimeoutMs = Math.max(1, Math.floor(operation.dueMs - nowMs));
+      if (operation.hasDefaultTimeout) message.excludesUpload = true;
+    }
     message.timeoutMs = getServerTimeoutMs(operation, nowMs);
     operation.isSent = true;
     operation.wasResent = operation.wasSent;

@@ -6,7 +6,7 @@
 import type * as wire from '../../common/gen/index.js';
 import type { Random, Time } from '../../common/lib/environment.js';
 import type { RollcallError } from '../../common/model/errors.js';
-import { QUIET_MS_MAX } from '../../common/model/stream-liveness.js';
+import { QUIET_MS_MAX, SLOW_TRANSFER_MS } from '../../common/model/stream-liveness.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import type { Channel, ChannelStream } from './channel.js';
 import type { FailoverReason, MemberConnections } from './member-connections.js';
@@ -22,6 +22,8 @@ export interface SessionStreamListener {
   onItem(item: wire.StreamItem): void;
   /** Called after a frame that may have brought a deadline forward. */
   onFrameDone(): void;
+  /** Called when a part of a message that is slow to cross the link has done so. */
+  onSlowTransfer(): void;
   /** Called when the stream can be opened, or accepts frames again. */
   onDrain(): void;
   /** Called when one side could not process a message from the other. `onDisconnected` follows. */
@@ -136,6 +138,7 @@ export class SessionStream {
     const { clusterEpoch } = this.#links.cluster;
     const handler = {
       onFrame: (frame: wire.StreamResponse) => this.#onFrame(openStream, frame),
+      onTransfer: (ageMs: number) => this.#onTransfer(openStream, ageMs),
       onDrain: () => {
         openStream.isBlocked = false;
         this.#listener.onDrain();
@@ -212,12 +215,19 @@ export class SessionStream {
       isOnlyEvents &&= item.watch?.response?.events !== undefined;
       if ((item.stale ?? item.live ?? item.bookmark) !== undefined)
         this.#onLeaderStatus(openStream, item.stale);
+      else if (item.receivingMs !== undefined) this.#onTransfer(openStream, item.receivingMs);
       else if (item.moveTo !== undefined) this.#links.rebalanceTo(openStream.channel, item.moveTo);
       else if (item.members !== undefined) this.#links.updateMembers(item.members.addresses);
       this.#listener.onItem(item);
       if (openStream !== this.#openStream) return;
     }
     if (!isOnlyEvents) this.#listener.onFrameDone();
+  }
+
+  #onTransfer(openStream: OpenStream, ageMs: number): void {
+    if (openStream !== this.#openStream) return;
+    this.#links.recordTransfer(openStream.channel, ageMs);
+    if (ageMs >= SLOW_TRANSFER_MS) this.#listener.onSlowTransfer();
   }
 
   /** `stale` is undefined if the member has a leader. */

@@ -7,9 +7,12 @@
 import { backoffDelayMs } from '../../common/lib/backoff.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
+import { SLOW_TRANSFER_MS } from '../../common/model/stream-liveness.js';
 import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../common/rpc/message-types.js';
 import { services } from '../../common/rpc/service-definitions.js';
+import { TIMEOUT_MS_DEFAULT } from '../limits.js';
 import type { MemberCallOptions } from '../types.js';
 import type { CallLimiter } from './call-limiter.js';
 import type { Channel, ChannelFactory } from './channel.js';
@@ -52,10 +55,16 @@ export interface UnaryResult<Response> {
  * responds within milliseconds.
  */
 const MEMBER_TIMEOUT_MS = 2_500;
+/**
+ * The default timeouts apply once for each this many bytes of a request, because a member cannot
+ * report the progress of a unary upload.
+ */
+const BYTES_PER_TIMEOUT = 64 * 1024;
 
 export interface UnaryOptions extends SessionStreamDeps {
   readonly open: ChannelFactory;
-  readonly timeoutMs: number;
+  /** The timeout of the calls that have none of their own, if the application has set one. */
+  readonly timeoutMs: number | undefined;
   readonly failFast: boolean;
 }
 
@@ -76,21 +85,33 @@ export class UnaryCalls {
     call: UnaryCall<Request, Response>,
     options: MemberCallOptions = {},
   ): Promise<UnaryResult<Response>> {
-    const { timeoutMs = this.#options.timeoutMs, signal, endpoint, member } = options;
+    const { timeoutMs: givenMs = this.#options.timeoutMs, signal, endpoint, member } = options;
     if (member !== undefined) return this.#forwardToMember(call, member, options);
-    checkTimeout(timeoutMs);
+    if (givenMs !== undefined) checkTimeout(givenMs);
     checkSignal(signal);
     checkRequest(call.method.validateRequest(call.request));
-    const sizeError = validateRequestSize(call.method.requestSerialize(call.request).length);
+    const bytes = call.method.requestSerialize(call.request).length;
+    const sizeError = validateRequestSize(bytes);
     if (sizeError !== undefined) throw sizeError;
     if (signal?.aborted === true) throw abortedError(signal);
-    const dueMs = this.#options.time.nowMs() + timeoutMs;
-    return withDeadline({ time: this.#options.time, timeoutMs, signal }, async (deadlineSignal) => {
-      const retryingCall = new RetryingUnaryCall(this.#options, call, {
+    const { time } = this.#options;
+    const factor = 1 + Math.floor(bytes / BYTES_PER_TIMEOUT);
+    const timeoutMs = givenMs ?? factor * TIMEOUT_MS_DEFAULT;
+    const startedAtMs = time.nowMs();
+    return withDeadline({ time, timeoutMs, signal }, async (limit, restart) => {
+      const deadline: CallDeadline = {
         timeoutMs,
-        dueMs,
-        limit: deadlineSignal,
-      });
+        memberMsMax: factor * (call.memberMsMax ?? MEMBER_TIMEOUT_MS),
+        dueMs: startedAtMs + timeoutMs,
+        limit,
+        onSlowTransfer() {
+          const dueMs = time.nowMs() + timeoutMs;
+          if (givenMs !== undefined || dueMs > startedAtMs + REQUEST_TIMEOUT_MS_MAX) return;
+          deadline.dueMs = dueMs;
+          restart();
+        },
+      };
+      const retryingCall = new RetryingUnaryCall(this.#options, call, deadline);
       try {
         return endpoint === undefined
           ? await retryingCall.sendWhenAdmitted()
@@ -134,9 +155,13 @@ export class UnaryCalls {
 
 interface CallDeadline {
   readonly timeoutMs: number;
-  readonly dueMs: number;
+  /** The timeout of the first attempt. */
+  readonly memberMsMax: number;
+  dueMs: number;
   /** Aborts at the deadline or when the caller cancels. */
   readonly limit: AbortSignal;
+  /** Restarts a default timeout, because no fixed time suits every response and link. */
+  onSlowTransfer(): void;
 }
 
 class RetryingUnaryCall<Request, Response> {
@@ -237,7 +262,8 @@ class RetryingUnaryCall<Request, Response> {
   }
 
   async #sendOnChannel(channel: Channel, clusterEpoch?: string): Promise<UnaryResult<Response>> {
-    const { method, request, kind, memberMsMax = MEMBER_TIMEOUT_MS } = this.#call;
+    const { method, request, kind } = this.#call;
+    const { memberMsMax } = this.#deadline;
     const remainingMs = Math.max(1, this.#deadline.dueMs - this.#options.time.nowMs());
     const timeoutMs =
       kind === 'once' ? remainingMs : Math.min(remainingMs, memberMsMax * 2 ** this.#timeoutCount);
@@ -250,6 +276,10 @@ class RetryingUnaryCall<Request, Response> {
         isWrite: kind !== 'read',
         signal,
         clusterEpoch,
+        onTransfer: (ageMs) => {
+          this.#options.clientState.recordTransfer(channel, ageMs);
+          if (ageMs >= SLOW_TRANSFER_MS) this.#deadline.onSlowTransfer();
+        },
       });
       return { response, endpoint: channel.endpoint };
     } catch (error) {
@@ -257,8 +287,8 @@ class RetryingUnaryCall<Request, Response> {
       this.outcome = mayBeApplied ? 'unknown' : previousOutcome;
       const isLate = this.#deadline.limit.aborted || isRollcallError(error, 'TIMEOUT');
       if (isLate) this.#timeoutCount++;
-      if (!isLate || timeoutMs < remainingMs || !channel.isConnected)
-        throw this.#withCallOutcome(error);
+      const hasTimeLeft = timeoutMs < remainingMs && !this.#deadline.limit.aborted;
+      if (!isLate || hasTimeLeft || !channel.isConnected) throw this.#withCallOutcome(error);
       this.#isDeadlineExceeded = true;
       throw this.#createTimeoutError();
     }

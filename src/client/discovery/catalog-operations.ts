@@ -153,8 +153,8 @@ function parseRevision(response: OperationResponse): number {
 export interface CatalogReadDeps {
   readonly connection: Connection;
   readonly time: Time;
-  /** Default timeout for calls that do not set their own. */
-  readonly timeoutMs: number;
+  /** The timeout of the calls that have none of their own, if the application has set one. */
+  readonly timeoutMs: number | undefined;
 }
 
 export async function readServices(

@@ -267,6 +267,11 @@ export interface StreamOperation {
    * and another may have been applied. A write that misses `timeout_ms` leaves its `seq` unused.
    */
   readonly proposalTimeoutMs: number;
+  /**
+   * If true, `proposal_timeout_ms` counts from the last byte of this message instead of its first,
+   * because the client extends its own deadline with each `receiving_ms`.
+   */
+  readonly excludesUpload: boolean;
   readonly open: OpenSessionRequest | undefined;
   readonly attach: AttachRequest | undefined;
   readonly close: CloseSessionRequest | undefined;
@@ -373,6 +378,11 @@ export interface StreamItem {
    * client may ignore it.
    */
   readonly moveTo: string | undefined;
+  /**
+   * A large message of the client has been arriving for this many milliseconds. It is sent every
+   * 125 ms while data arrives, and once more when the message is complete.
+   */
+  readonly receivingMs: number | undefined;
   /** Name of the oneof field that is set. */
   readonly item?:
     | 'response'
@@ -384,7 +394,8 @@ export interface StreamItem {
     | 'ended'
     | 'progress'
     | 'members'
-    | 'moveTo';
+    | 'moveTo'
+    | 'receivingMs';
 }
 
 export interface MemberAddresses {

@@ -10,6 +10,11 @@ export const PROGRESS_DELAY_MS = 250;
 const TOUCH_PROGRESS_DELAY_MS_MAX = 625;
 /** Time from a bookmark, a `progress` or a `stale` message to the next that the client expects. */
 export const QUIET_MS_MAX = 3_000;
+/**
+ * A message that has been arriving for this long is a *slow transfer*. The member that receives one
+ * reports its progress at this interval, because the client cannot see how far an upload is.
+ */
+export const SLOW_TRANSFER_MS = PROGRESS_DELAY_MS / 2;
 
 /**
  * Returns the time after which a member sends `progress` for an unacknowledged heartbeat. It is

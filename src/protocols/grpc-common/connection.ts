@@ -20,6 +20,7 @@ import {
 import { quotaKey, type SharedBudget } from '../../common/admission/fair-share.js';
 import type { ConnectionFence } from '../../common/model/command.js';
 import { READ_BYTES_MIN, UNAUTHORIZED_CALLS_MAX } from '../../common/model/limits.js';
+import { DEFAULT_WINDOW_BYTES, ReceiveWindow } from '../../common/rpc/receive-window.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { RequestScheduler } from '../request-scheduler.js';
 import { getSendBudget } from '../send-budget.js';
@@ -105,6 +106,8 @@ export class Connection implements CallConnection {
   readonly #session: ServerHttp2Session;
   readonly #socket: Socket;
   readonly #resets: StreamResetLimiter;
+  /** Created for the first large request, which most connections never send. */
+  #window: ReceiveWindow | undefined;
   /** Set while a keepalive ping is waiting for its response. */
   #pingTimer: NodeJS.Timeout | undefined;
   #bytesRead = 0;
@@ -199,6 +202,13 @@ export class Connection implements CallConnection {
     if (bytes < 0 || this.#unfinishedBytes < GUARANTEED.requestBytes) return true;
     if (!this.options.memory.admits(this.#accountKey)) return false;
     return this.#unfinishedBytes <= UNFINISHED_REQUESTS_BYTES_MAX && !this.#isBufferingTooMuch();
+  }
+
+  /** Only an authorized client gets a larger window, because a queued call buffers that much. */
+  onTransfer(bytes: number): void {
+    if (!this.#isAuthorized) return;
+    this.#window ??= new ReceiveWindow(this.#session, DEFAULT_WINDOW_BYTES);
+    this.#window.record(bytes, this.options.time.nowMs());
   }
 
   /** All unauthorized connections count as one client, because an address costs nothing. */
@@ -329,10 +339,16 @@ export class Connection implements CallConnection {
 
   /**
    * Waits for the ping response in several steps, so that a pause of this member uses up only one
-   * step and leaves time to receive the response.
+   * step and leaves time to receive the response. On a slow link the ping or its response may wait
+   * behind a large message, so any data from the client restarts the wait.
    */
   #awaitPingAck(steps: number): void {
-    const onStepElapsed = (): void => (steps > 1 ? this.#awaitPingAck(steps - 1) : this.abort());
+    const { bytesRead } = this.#socket;
+    const onStepElapsed = (): void => {
+      if (this.#socket.bytesRead > bytesRead) this.#awaitPingAck(PING_TIMEOUT_STEPS);
+      else if (steps > 1) this.#awaitPingAck(steps - 1);
+      else this.abort();
+    };
     this.#pingTimer = setTimeout(
       onStepElapsed,
       this.options.timeoutMs / PING_TIMEOUT_STEPS,

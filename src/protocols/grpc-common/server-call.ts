@@ -1,7 +1,8 @@
 /**
  * One gRPC call as its handler sees it: the request or request stream, the request headers, and the
  * response. A call ends exactly once, with a status. Whichever side ends it, the handler receives
- * `cancelled` and `close`.
+ * `cancelled` and `close`. Before the `data` event of a message that arrives in several chunks, it
+ * receives a `transfer` event for each, with the message's age and whether it is complete.
  */
 
 import { EventEmitter } from 'node:events';
@@ -16,6 +17,7 @@ import type { Cancel, Time } from '../../common/lib/environment.js';
 import type { ConnectionFence } from '../../common/model/command.js';
 import { createFrameHeader, frameMessage, MessageReader } from '../../common/rpc/grpc-framing.js';
 import type { Method } from '../../common/rpc/message-types.js';
+import { TransferTimer } from '../../common/rpc/transfer-timer.js';
 import { getSendBudget, type SendBudget } from '../send-budget.js';
 import { UNAUTHORIZED_REQUEST_MS_MAX } from './limits.js';
 
@@ -60,6 +62,8 @@ export interface CallConnection {
    * false if the connection exceeds its limit.
    */
   reserveRequestBytes(bytes: number): boolean;
+  /** Called with the size of each chunk of a message that arrives in several. */
+  onTransfer(bytes: number): void;
 }
 
 export interface CallOptions {
@@ -117,6 +121,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   readonly #headers: IncomingHttpHeaders;
   readonly #route: Route;
   readonly #reader: MessageReader;
+  readonly #transferTimer: TransferTimer;
   readonly #sendBudget: SendBudget;
   #deadline = Number.POSITIVE_INFINITY;
   #cancelDeadline: Cancel | undefined;
@@ -141,7 +146,8 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   #wasLost = false;
   /** The number of `pause` calls not yet matched by `resume`. */
   #pauseCount = 0;
-  #isListening = false;
+  /** The chunks that have arrived while the call was paused. Null is the end of the request. */
+  #heldChunks: (Buffer | null)[] | undefined;
 
   /** If `route` is undefined, the call fails with UNIMPLEMENTED. */
   constructor(
@@ -160,6 +166,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     this.#headers = headers;
     this.#route = route ?? UNKNOWN_METHOD_ROUTE;
     this.#reader = new MessageReader(connection.options.messageBytesMax);
+    this.#transferTimer = new TransferTimer(connection.options.time);
     this.on('error', (finalStatus: WireStatus) => this.#finish(finalStatus));
   }
 
@@ -173,19 +180,25 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
         () => this.#finish(REQUEST_TIMED_OUT),
         UNAUTHORIZED_REQUEST_MS_MAX,
       );
-    if (this.#pauseCount === 0) this.#listen();
+    this.#stream.on('data', (chunk: Buffer) => this.#receive(chunk));
+    // A stream without any data may already have emitted 'end', even though it was never read.
+    if (this.#stream.readableEnded) this.#receive(null);
+    else this.#stream.on('end', () => this.#receive(null));
   }
 
   /**
-   * Defers reading until `resume` is called, because the handler is not ready. Data from the client
-   * stays in the stream's bounded buffer.
+   * Defers the client's messages until `resume` is called, because the handler is not ready. The
+   * call holds them itself, because the stream's buffer would not count against any budget.
    */
   pause(): void {
     this.#pauseCount++;
   }
 
   resume(): void {
-    if (--this.#pauseCount === 0) this.#listen();
+    if (--this.#pauseCount > 0) return;
+    const chunks = this.#heldChunks ?? [];
+    this.#heldChunks = undefined;
+    for (const chunk of chunks) this.#receive(chunk);
   }
 
   getPeer(): string {
@@ -355,22 +368,17 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     return undefined;
   }
 
-  /**
-   * Starts reading the request from the HTTP/2 stream. The first message is delivered in a later
-   * event-loop iteration.
-   */
-  #listen(): void {
-    if (this.#isListening) return;
-    this.#isListening = true;
-    this.#stream.on('data', (chunk: Buffer) => this.#runGuarded(() => this.#onData(chunk)));
-    const onEnd = (): void => this.#runGuarded(() => this.#onRequestEnd());
-    // A stream without any data may already have emitted 'end', even though it was never read.
-    if (this.#stream.readableEnded) onEnd();
-    else this.#stream.on('end', onEnd);
+  #receive(chunk: Buffer | null): void {
+    if (this.isOver) return;
+    if (this.#pauseCount === 0)
+      return this.#runGuarded(() => (chunk === null ? this.#onRequestEnd() : this.#onData(chunk)));
+    this.#heldChunks ??= [];
+    this.#heldChunks.push(chunk);
+    if (!this.#setBufferedBytes(this.#bufferedRequestBytes + (chunk?.length ?? 0)))
+      this.#finish(TOO_MANY_PARTIAL_REQUESTS);
   }
 
   #onData(chunk: Buffer): void {
-    if (this.isOver) return;
     const messages = this.#reader.read(chunk);
     if (messages === undefined) return this.#finish(TOO_LARGE);
     const { requestStream, requestDeserialize } = this.#route.method;
@@ -379,6 +387,11 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
       : messages.reduce((sum, { length }) => sum + length, 0);
     if (!this.#setBufferedBytes(this.#reader.bufferedBytes + unaryRequestBytes))
       return this.#finish(TOO_MANY_PARTIAL_REQUESTS);
+    const ageMs = this.#transferTimer.recordChunk(messages.length, this.#reader.bufferedBytes);
+    if (ageMs !== undefined) {
+      this.connection.onTransfer(chunk.length);
+      this.emit('transfer', ageMs, messages.length > 0);
+    }
     for (const bytes of messages) {
       if (this.#isMessageAllowed?.() === false) return;
       const message = requestDeserialize(bytes);
@@ -393,7 +406,6 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   }
 
   #onRequestEnd(): void {
-    if (this.isOver) return;
     if (this.#route.method.requestStream) this.emit('end');
     else if (this.request !== undefined) this.#runWhenBudgetAllows();
     else this.#finish({ code: status.UNIMPLEMENTED, details: 'the request message is missing' });
@@ -467,6 +479,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     clearTimeout(this.#requestTimer);
     // The client may keep its side of the stream open. Unread data would prevent it from closing.
     this.#reader.clear();
+    this.#heldChunks = undefined;
     this.#stream.resume();
     this.#setBufferedBytes(0);
     if (this.#unsentResponseBytes > 0) this.#sendBudget.release(this.#unsentResponseBytes);

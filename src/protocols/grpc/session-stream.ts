@@ -13,6 +13,7 @@ import {
   SESSION_LABEL_BYTES_MAX,
   SLOW_REQUEST_MS,
 } from '../../common/model/limits.js';
+import { SLOW_TRANSFER_MS } from '../../common/model/stream-liveness.js';
 import { toErrorDetail } from '../../common/rpc/error-conversion.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import { toWireMs } from '../../common/rpc/proto-conversions.js';
@@ -72,6 +73,10 @@ export class SessionStream extends AttachedCall {
   #lastCompletedWrites = 0;
   /** If true, the leader is not notified when the client closes the stream. */
   #outlivesClient = false;
+  /** The age of the client's incomplete message when its progress was last reported. */
+  #reportedAgeMs = 0;
+  /** How long the message that is being processed took to arrive, if it was a slow transfer. */
+  #uploadMs = 0;
 
   constructor(context: GrpcContext, call: Call) {
     super(context, call, { ordered: true, followsMembers: true, protocol: 'sdk' });
@@ -90,6 +95,9 @@ export class SessionStream extends AttachedCall {
       fence: call.connection.fence,
     };
     call.on('data', (frame: wire.StreamRequest | MalformedRequest) => this.#onFrame(frame));
+    call.on('transfer', (ageMs: number, isComplete: boolean) =>
+      this.#onTransfer(ageMs, isComplete),
+    );
     call.on('end', () => this.#onEnd(call.endedBy));
   }
 
@@ -113,6 +121,18 @@ export class SessionStream extends AttachedCall {
     this.#send();
   }
 
+  /** Reports the progress of a slow upload, which the client would take for a hung member. */
+  #onTransfer(ageMs: number, isComplete: boolean): void {
+    const isDue = ageMs >= SLOW_TRANSFER_MS + (isComplete ? 0 : this.#reportedAgeMs);
+    if (!isDue) return;
+    this.#reportedAgeMs = isComplete ? 0 : ageMs;
+    this.#uploadMs = isComplete ? toWireMs(ageMs) : 0;
+    // Data that the client has yet to read is a sign of life too, so these messages never pile up.
+    if (!isComplete && this.writer.unsentBytes() > 0) return;
+    this.#frames.add({ receivingMs: toWireMs(ageMs) });
+    this.#send();
+  }
+
   #onFrame(frame: wire.StreamRequest | MalformedRequest): void {
     if (!this.context.longCalls.has(this)) return;
     try {
@@ -120,6 +140,7 @@ export class SessionStream extends AttachedCall {
     } catch (error) {
       this.fail(this.context.onFault(error));
     }
+    this.#uploadMs = 0;
   }
 
   #receive(frame: wire.StreamRequest | MalformedRequest): void {
@@ -170,7 +191,8 @@ export class SessionStream extends AttachedCall {
   }
 
   #accept(message: wire.StreamOperation, requests: Request[], startedMs: number): void {
-    const { id, seq, timeoutMs, proposalTimeoutMs } = message;
+    const { id, seq, timeoutMs } = message;
+    const proposalTimeoutMs = getProposalTimeoutMs(message, this.#uploadMs);
     this.#acks.recordSent(seq);
     const name = message.operation;
     if (name === 'unwatch') {
@@ -309,6 +331,18 @@ export class SessionStream extends AttachedCall {
     this.#pending.clear();
     return true;
   }
+}
+
+/**
+ * Returns the time that a write has left to enter the log. The upload has used some of its caller's
+ * time, and a write must not take effect long after its caller has given up (guarantee C8).
+ */
+function getProposalTimeoutMs(
+  { proposalTimeoutMs, excludesUpload }: wire.StreamOperation,
+  uploadMs: number,
+): number {
+  if (proposalTimeoutMs === 0 || excludesUpload) return proposalTimeoutMs;
+  return Math.max(1, proposalTimeoutMs - uploadMs);
 }
 
 /**

@@ -62,7 +62,7 @@ export function setUp({
     time,
     links: clientState,
     connection,
-    tree: new TreeCalls(connection, { root, time, timeoutMs: 5_000 }),
+    tree: new TreeCalls(connection, { root, time, timeoutMs: 5_000, ...options }),
   };
 }
 

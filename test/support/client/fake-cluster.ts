@@ -326,6 +326,16 @@ class FakeStream implements ChannelStream {
     this.#member.streams.delete(this);
   }
 
+  /** Delivers a part of a message that has been arriving for `ageMs`, even if the member hangs. */
+  deliverPart(ageMs: number): void {
+    this.#handler.onTransfer(ageMs);
+  }
+
+  /** Reports the progress of the client's upload, even if the member hangs. */
+  reportUpload(receivingMs: number): void {
+    this.#handler.onFrame({ items: [{ receivingMs }] } as unknown as wire.StreamResponse);
+  }
+
   deliver(items: readonly Item[]): void {
     if (this.#isClosed || items.length === 0) return;
     if (this.#member.isHung) {
