@@ -4,8 +4,7 @@
  */
 import { compareNodesByCreation, type TreeNode } from '../common/model/node.js';
 import { childPath, comparePaths, lastPathSegment, parentPath } from '../common/model/path.js';
-
-export type QueueKind = 'lock' | 'semaphore' | 'election' | 'group';
+import { countHolders, parseQueueRole, type QueueKind } from '../common/model/wait-queue.js';
 
 export interface QueueEntry {
   /** The path of the lock, semaphore, election or group. */
@@ -19,14 +18,6 @@ export interface QueueEntry {
   readonly keyCount: number | undefined;
 }
 
-const ENTRY_NAME = /^(lock|permit|candidate|participant)-(?:of-(\d+)-)?.*\d{10}$/;
-const KINDS_BY_PREFIX: Readonly<Record<string, QueueKind>> = {
-  lock: 'lock',
-  permit: 'semaphore',
-  candidate: 'election',
-  participant: 'group',
-};
-
 export const readText = ({ data }: TreeNode): string => new TextDecoder().decode(data);
 
 /** Returns the entries among ephemeral nodes, sorted by path and then in the order of joining. */
@@ -36,9 +27,9 @@ export function listQueueEntries(ephemeralNodes: readonly TreeNode[]): QueueEntr
     .sort(([a], [b]) => comparePaths(a, b))
     .flatMap(([path, children]) => {
       const keysByOwner = Map.groupBy(childrenByPath.get(childPath(path, 'keys')) ?? [], readText);
-      return children
-        .toSorted(compareNodesByCreation)
-        .flatMap((node, position) => toEntry(node, position, keysByOwner) ?? []);
+      const queue = children.toSorted(compareNodesByCreation);
+      const holderCount = countHolders(queue.map((node) => node.path));
+      return queue.flatMap((node, i) => toEntry(node, i < holderCount, keysByOwner) ?? []);
     });
   const groups = new Set(entries.filter(({ kind }) => kind === 'group').map(({ path }) => path));
   return entries.filter(({ path }) => !isPartOfGroup(path, groups));
@@ -46,19 +37,19 @@ export function listQueueEntries(ephemeralNodes: readonly TreeNode[]): QueueEntr
 
 function toEntry(
   node: TreeNode,
-  position: number,
+  isHolder: boolean,
   keysByOwner: ReadonlyMap<string, readonly TreeNode[]>,
 ): QueueEntry | undefined {
   const name = lastPathSegment(node.path);
-  const [, prefix = '', limit] = ENTRY_NAME.exec(name) ?? [];
-  const kind = KINDS_BY_PREFIX[prefix];
-  if (kind === undefined) return undefined;
+  const role = parseQueueRole(name);
+  if (role === undefined) return undefined;
+  const { kind, limit } = role;
   const entry = { path: parentPath(node.path)!, kind, node, limit: undefined, keyCount: undefined };
   if (kind === 'group')
     return { ...entry, state: 'joined', keyCount: keysByOwner.get(name)?.length ?? 0 };
-  if (kind === 'election') return { ...entry, state: position === 0 ? 'leading' : 'waiting' };
-  const state = position < Number(limit ?? 1) ? 'holding' : 'waiting';
-  return { ...entry, state, limit: limit === undefined ? undefined : Number(limit) };
+  if (kind === 'election') return { ...entry, state: isHolder ? 'leading' : 'waiting' };
+  const state = isHolder ? 'holding' : 'waiting';
+  return { ...entry, state, limit: kind === 'semaphore' ? limit : undefined };
 }
 
 /** The nodes in GROUP/keys and GROUP/shares/HASH can have the names of entries. */

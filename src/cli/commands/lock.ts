@@ -89,7 +89,7 @@ export function addLock(program: Command): void {
     )
     .option(
       '--limit <n>',
-      'allow this many concurrent holders; all must use the same limit',
+      'allow this many concurrent holders; where limits differ, the lowest applies',
       parsePositiveInteger,
     )
     .option(
@@ -425,9 +425,6 @@ export function toLockFailure(error: unknown, path: string, identity?: string): 
   // Pass no endpoints: the only failures that mention them have their own exit code, and are
   // returned unchanged below.
   const { message, hint, exitCode } = describeFailure(error, '');
-  // The message of this error already includes its hint.
-  if (isRollcallError(error) && error.reason === 'LIMIT_MISMATCH')
-    return new Exit(exitCode, message);
   if (exitCode !== EXIT.failure) return error;
   if (identity === undefined || !isRollcallError(error, 'DENIED'))
     return new Exit(EXIT.notRun, message, hint);

@@ -89,7 +89,7 @@ export interface Semaphore {
   readonly error: RollcallError | undefined;
   /**
    * Waits for a permit and acquires it. Fails with DENIED if the client lacks permission to join
-   * the queue, and with INVALID_ARGUMENT if other clients use the path with a different limit.
+   * the queue.
    */
   acquire(options?: LockOptions): Promise<Permit>;
   /** Acquires a permit, runs `fn`, and releases the permit afterwards, even if `fn` throws. */
@@ -99,8 +99,8 @@ export interface Semaphore {
 /** Options for `Client.semaphore`. */
 export interface SemaphoreOptions {
   /**
-   * Maximum number of concurrent holders, from 1 to 1000. All clients that use the path must pass
-   * the same limit.
+   * Maximum number of concurrent holders, from 1 to 1000. If the clients of a path have different
+   * limits, as in a deploy, a permit is granted only within the limits of all earlier clients too.
    */
   readonly limit: number;
 }

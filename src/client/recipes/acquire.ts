@@ -11,7 +11,7 @@ import { type AuthErrorTracker, toTransientLog } from '../core/log.js';
 import { validateTimeout } from '../core/validate-arguments.js';
 import { RELEASE_WAIT_MS_MAX } from '../limits.js';
 import type { Bytes, LockOptions } from '../types.js';
-import { checkSameLimit, type QueueConfig } from './blockers.js';
+import { type QueueConfig, RejoinRequest } from './blockers.js';
 import { alreadyHeldError, getLocalQueue } from './local-queue.js';
 import { isTransient, type QueueNode, RETRY_DELAY_MS } from './queue-node.js';
 import type { RecipeDeps } from './shared-session.js';
@@ -36,7 +36,7 @@ export interface WaitOptions extends QueueConfig {
 
 interface WaitContext {
   readonly deps: RecipeDeps;
-  readonly waitOptions: WaitOptions;
+  waitOptions: WaitOptions;
   /** True for a try-lock, which fails instead of waiting. */
   readonly isTryLock: boolean;
   readonly deadline: AbortSignal;
@@ -111,6 +111,11 @@ async function acquireWithRetries(waitContext: WaitContext): Promise<AcquiredLoc
     try {
       return await joinAndWait(waitContext);
     } catch (error) {
+      if (error instanceof RejoinRequest) {
+        if (isTryLock) throw alreadyHeldError(waitContext.waitOptions.path);
+        waitContext.waitOptions = { ...waitContext.waitOptions, prefix: error.prefix };
+        continue;
+      }
       const delayMs = isTryLock || deadline.aborted ? undefined : planRejoin(waitContext, error);
       if (delayMs === undefined) throw error;
       waitContext.lastError = error;
@@ -144,11 +149,11 @@ function planRejoin(
 async function checkFree({ deps, waitOptions, deadline }: WaitContext): Promise<void> {
   const { path, limit } = waitOptions;
   const getCallOptions = () => ({ ...MAX_TIMEOUT, signal: deadline });
+  const childCount = (await deps.tree.get(path, getCallOptions()))?.stat.childCount ?? 0;
+  if (childCount < limit) return;
   let count = 0;
-  for await (const { node } of scanQueue(deps.tree, path, { getCallOptions })) {
-    checkSameLimit(waitOptions, node);
+  for await (const _ of scanQueue(deps.tree, path, { getCallOptions }))
     if (++count === limit) throw alreadyHeldError(path);
-  }
 }
 
 async function joinAndWait(waitContext: WaitContext): Promise<AcquiredLock> {

@@ -2,30 +2,36 @@
  * Decides whether a waiter may hold a lock or permit, at a cost that does not depend on the length
  * of the queue. A waiter is blocked while it knows `limit` live nodes ahead of it, its *blockers*.
  * It watches only those, and looks for a replacement when one is deleted. The nearest predecessors
- * are chosen, so that a deletion wakes at most `limit` clients.
+ * are chosen, so that a deletion wakes at most `limit` clients. If a predecessor has a lower limit,
+ * it becomes a blocker, and its limit applies (see `countHolders`).
  *
  * Invariant: every live numbered node with a sequence number from `#from` to below `#to` is a
  * blocker, and none has a number below `#floor`. Nodes join only at the back, so a read stays valid
  * for all waiters that existed at its revision, and it need not be linearizable.
  */
 
-import { RollcallError } from '../../common/model/errors.js';
 import { CREATE_COUNT_MAX, PAGE_NODES_MAX } from '../../common/model/limits.js';
 import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
 import { lastPathSegment } from '../../common/model/path.js';
+import {
+  findRankToRejoin,
+  formatEndCursor,
+  formatName,
+  formatQueuePrefix,
+  isQueueNode,
+  parseLimit,
+  parseQueueRole,
+  parseSequence,
+} from '../../common/model/wait-queue.js';
 import { clientClosedError } from '../core/errors.js';
 import type { Listing, RevisionNumber, Session } from '../types.js';
 import { nodeDeletedError, type QueueNode } from './queue-node.js';
 import {
   type Deletion,
   type DeletionListener,
-  formatEndCursor,
-  formatName,
-  isQueueNode,
   MAX_TIMEOUT,
   type ObservedNode,
   onceDeleted,
-  parseSequence,
   scanQueue,
 } from './wait-queue.js';
 
@@ -45,6 +51,18 @@ export interface BlockersDeps {
   readonly onChange: () => void;
 }
 
+/** Asks the caller to leave the queue and to join it again (see `findRankToRejoin`). */
+export class RejoinRequest extends Error {
+  readonly prefix: string;
+
+  constructor(prefix: string) {
+    super(`rejoin the queue as ${prefix}`);
+    this.prefix = prefix;
+  }
+}
+
+/** With a higher limit, counting the nodes costs less than reading a waiter's predecessors. */
+const NEIGHBORS_MAX = 4;
 const READ_OPTIONS = { ...MAX_TIMEOUT, consistency: 'session' } as const;
 
 export class Blockers implements Disposable {
@@ -59,6 +77,10 @@ export class Blockers implements Disposable {
   #to = 0;
   /** The range above holds for the waiters that were created up to this revision. */
   #revision = 0;
+  /** The waiters that were created up to this revision are known to have a free place. */
+  #freeRevision = 0;
+  /** The lowest limit of this client and of `#others`. */
+  #limit: number;
   #hasOtherNames = false;
   /** True if a blocker was removed in a way that may have removed the waiter's node too. */
   #mustCheckWaiter = false;
@@ -67,19 +89,22 @@ export class Blockers implements Disposable {
   constructor(config: QueueConfig, deps: BlockersDeps) {
     this.#config = config;
     this.#deps = deps;
+    this.#limit = config.limit;
   }
 
   /**
    * Returns false if the waiter may hold the lock. Calls must not overlap. Throws NO_NODE if the
-   * waiter's node is found to be deleted.
+   * waiter's node is found to be deleted, and a `RejoinRequest` if it must not stay.
    */
   async isBlocked(waiter: QueueNode): Promise<boolean> {
     if (this.#watchError !== undefined) throw this.#watchError;
+    if (this.#isFree(waiter)) return false;
     const sequence = this.#getSequence(waiter);
     if (sequence === undefined) this.#ignoreNumbers();
     else if (waiter.createRevision > this.#revision || sequence < this.#to)
       await this.#survey(waiter, sequence);
     else if (sequence > this.#to) await this.#extendTo(sequence);
+    if (this.#isFree(waiter)) return false;
     while (this.#missing > 0 && this.#from > this.#floor) {
       const { nodes, from } = await this.#findNearest(
         this.#floor,
@@ -99,7 +124,7 @@ export class Blockers implements Disposable {
   /** Records that the waiter now holds the lock, and so blocks the next one. */
   addHolder(holder: QueueNode): void {
     const { path, createRevision } = holder;
-    if (this.#getSequence(holder) === undefined) return;
+    if (this.#getSequence(holder) === undefined || this.#isFree(holder)) return;
     this.#to++;
     this.#addNumbered({ path, createRevision, revision: createRevision });
   }
@@ -111,11 +136,16 @@ export class Blockers implements Disposable {
       watches.clear();
     }
     this.#revision = 0;
+    this.#limit = this.#config.limit;
     this.#watchError = undefined;
   }
 
   get #missing(): number {
-    return this.#config.limit - this.#numbered.size - this.#others.size;
+    return this.#limit - this.#numbered.size - this.#others.size;
+  }
+
+  #isFree({ createRevision }: QueueNode): boolean {
+    return createRevision <= this.#freeRevision;
   }
 
   /** Names with more than ten digits no longer sort by number, and count as other names. */
@@ -133,23 +163,39 @@ export class Blockers implements Disposable {
 
   /** Reads both ends of the list of children and the waiter's neighbors, in one round trip. */
   async #survey(waiter: QueueNode, sequence: number): Promise<void> {
-    const { prefix, limit } = this.#config;
-    const from = Math.max(0, sequence - limit);
+    const { path, prefix, limit } = this.#config;
+    const isCounting = limit > NEIGHBORS_MAX;
+    const width = isCounting ? 0 : limit;
+    const from = Math.max(0, sequence - width);
     this[Symbol.dispose]();
     this.#mustCheckWaiter = false;
-    const [head, tail, nodes] = await Promise.all([
+    const [head, tail, parent, nodes] = await Promise.all([
       this.#list('', 1),
       this.#list(formatEndCursor(prefix), 1),
-      this.#readRange(from, sequence + 1, limit + 1),
+      isCounting ? this.#deps.session.get(path, READ_OPTIONS) : undefined,
+      this.#readRange(from, sequence + 1, width + 1),
     ]);
     if (nodes.pop()?.createRevision !== waiter.createRevision) throw nodeDeletedError(waiter.path);
     const firstSequence = parseSequence(head.nodes[0]?.path ?? '', prefix);
     this.#hasOtherNames = firstSequence === undefined || tail.nodes.length > 0;
+    if (parent !== undefined && (await this.#canAllHold(parent.stat.childCount))) {
+      this.#freeRevision = head.revision;
+      return;
+    }
     this.#floor = firstSequence ?? 0;
     this.#from = from;
     this.#to = sequence;
     this.#revision = head.revision;
     for (const node of nodes) this.#addNumbered(node);
+  }
+
+  /** Returns true if that many nodes are within every limit in the queue. */
+  async #canAllHold(count: number): Promise<boolean> {
+    if (count > this.#config.limit) return false;
+    if (this.#hasOtherNames)
+      for await (const { node } of this.#scan(() => true))
+        if (count > parseLimit(node.path)) return false;
+    return true;
   }
 
   /** Moves on to a later waiter, and replaces the furthest blockers with those in between. */
@@ -212,30 +258,43 @@ export class Blockers implements Disposable {
     return this.#deps.session.list(this.#config.path, { ...READ_OPTIONS, after, limit });
   }
 
+  #scan(canSkip: (prefix: string) => boolean) {
+    const options = { getCallOptions: () => READ_OPTIONS, canSkip };
+    return scanQueue(this.#deps.session, this.#config.path, options);
+  }
+
   /**
-   * Looks for blockers among the nodes of other programs and recipes, whose names do not tell their
-   * order. Returns true if the waiter is then blocked.
+   * Looks for blockers among the nodes of other programs, limits and recipes, whose names do not tell
+   * their order. Returns true if the waiter is then blocked.
    */
   async #addOthers(waiter: QueueNode): Promise<boolean> {
-    const { path, prefix } = this.#config;
-    const skippedPrefix = this.#getSequence(waiter) === undefined ? '' : prefix;
-    const scan = scanQueue(this.#deps.session, path, {
-      getCallOptions: () => READ_OPTIONS,
-      canSkip: (nodePrefix) => nodePrefix === skippedPrefix,
-    });
-    const predecessors: { node: TreeNode; revision: RevisionNumber }[] = [];
-    for await (const entry of scan) {
-      if (entry.node.stat.createRevision >= waiter.createRevision) continue;
-      if (parseSequence(entry.node.path, skippedPrefix) !== undefined) continue;
-      checkSameLimit(this.#config, entry.node);
-      if (!this.#others.has(entry.node.path)) predecessors.push(entry);
-    }
-    predecessors.sort((a, b) => compareNodesByCreation(b.node, a.node));
-    for (const { node, revision } of predecessors.slice(0, this.#missing)) {
-      const forget = (): void => void this.#others.delete(node.path);
-      this.#others.set(node.path, this.#watch(toObservedNode(node, revision), forget));
-    }
+    const skippedPrefix = this.#getSequence(waiter) === undefined ? '' : this.#config.prefix;
+    const entries = await Array.fromAsync(this.#scan((prefix) => prefix === skippedPrefix));
+    const rank = findRankToRejoin(
+      waiter.path,
+      entries.map(({ node }) => node.path),
+    );
+    if (rank !== undefined)
+      throw new RejoinRequest(formatQueuePrefix(parseQueueRole(waiter.path)!, rank));
+    const predecessors = entries
+      .filter(({ node }) => node.stat.createRevision < waiter.createRevision)
+      .filter(({ node }) => parseSequence(node.path, skippedPrefix) === undefined)
+      .sort((a, b) => compareNodesByCreation(b.node, a.node));
+    for (const { node, revision } of predecessors)
+      if (parseLimit(node.path) < this.#limit) this.#addOther(toObservedNode(node, revision));
+    for (const { node, revision } of predecessors)
+      if (this.#missing > 0) this.#addOther(toObservedNode(node, revision));
     return this.#missing <= 0;
+  }
+
+  #addOther(node: ObservedNode): void {
+    if (this.#others.has(node.path)) return;
+    const forget = (): void => {
+      this.#others.delete(node.path);
+      this.#limit = Math.min(this.#config.limit, ...this.#others.keys().map(parseLimit));
+    };
+    this.#others.set(node.path, this.#watch(node, forget));
+    this.#limit = Math.min(this.#limit, parseLimit(node.path));
   }
 
   #addNumbered(node: ObservedNode): void {
@@ -275,23 +334,4 @@ export class Blockers implements Disposable {
 
 function toObservedNode({ path, stat }: TreeNode, revision: RevisionNumber): ObservedNode {
   return { path, createRevision: stat.createRevision, revision };
-}
-
-/** The kind of a semaphore's nodes. The limit follows it, so that a mismatch can be detected. */
-export const PERMIT_KIND = 'permit-of-';
-const LIMIT_PATTERN = /^(?:permit-of-(\d+)|(lock))-/;
-
-/** Throws if a node uses a different limit, which would admit too many holders or too few. */
-export function checkSameLimit({ path, limit }: QueueConfig, node: TreeNode): void {
-  const [, digits, isLock] = LIMIT_PATTERN.exec(lastPathSegment(node.path)) ?? [];
-  const nodeLimit = isLock === undefined ? Number(digits ?? limit) : 1;
-  if (nodeLimit === limit) return;
-  const text =
-    `${path} is already used by ${describeLimit(nodeLimit)}, but this is ${describeLimit(limit)}; ` +
-    'use the same limit everywhere, or a different path';
-  throw new RollcallError('INVALID_ARGUMENT', text, { reason: 'LIMIT_MISMATCH' });
-}
-
-function describeLimit(limit: number): string {
-  return limit === 1 ? 'an exclusive lock' : `a semaphore with limit ${limit}`;
 }

@@ -4,6 +4,7 @@
 import { sleep } from '../../common/lib/time/timeout.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
+import { formatQueuePrefix, isQueueNode } from '../../common/model/wait-queue.js';
 import { createSharedDeadline, onAbort } from '../core/deadline.js';
 import { abortedError } from '../core/errors.js';
 import { AuthErrorTracker, toTransientLog } from '../core/log.js';
@@ -12,7 +13,7 @@ import { checkFunction, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import { type AcquiredLock, acquire, type WaitOptions } from './acquire.js';
 import type { RecipeDeps } from './shared-session.js';
-import { formatPrefix, isQueueNode, scanQueue } from './wait-queue.js';
+import { scanQueue } from './wait-queue.js';
 
 /**
  * Delay before campaigning again after losing leadership. It prevents a tight loop if another
@@ -24,7 +25,7 @@ export function createElection(deps: RecipeDeps, path: string): api.Election {
   const authErrors = new AuthErrorTracker(deps.log, { path });
   const waitOptions = {
     path,
-    prefix: formatPrefix('candidate'),
+    prefix: formatQueuePrefix({ kind: 'election', limit: 1 }),
     limit: 1,
     authErrors,
     endsOnDrain: true,

@@ -130,7 +130,7 @@ class WorkerIdAllocator {
         const { stat } = await client.put(childPath(this.#path, 'clock'), '');
         this.#observeLeaderTime(stat);
         const { nodes } = await listAllChildren(client, this.#path, { withData: true });
-        const freeWorkerIds = this.#findFreeWorkerIds(nodes);
+        const freeWorkerIds = preferHighWorkerIds(this.#findFreeWorkerIds(nodes));
         // Concurrent processes get different versions from writing the clock node, so using the
         // version as an index makes their retries choose different worker IDs.
         const chosenIndex = attempt === 1 ? 0 : stat.version % freeWorkerIds.length;
@@ -244,6 +244,12 @@ class WorkerIdAllocator {
     const record: LeaseRecord = { until, who: this.#deps.owner };
     return JSON.stringify(record);
   }
+}
+
+/** Leaves the low worker IDs to 53-bit generators, which can use no others, while `bits` changes. */
+function preferHighWorkerIds(free: readonly FreeWorkerId[]): readonly FreeWorkerId[] {
+  const high = free.filter(({ workerId }) => workerId >= 2 ** Number(BIT_LAYOUTS[53].workerBits));
+  return high.length > 0 ? high : free;
 }
 
 /**

@@ -3,17 +3,17 @@
  * and not reentrant.
  */
 
+import { formatQueuePrefix } from '../../common/model/wait-queue.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { checkFunction, checkOptions } from '../core/validate-arguments.js';
 import type { Lock, LockOptions, Semaphore } from '../types.js';
 import { type AcquiredLock, acquire } from './acquire.js';
-import { PERMIT_KIND, type QueueConfig } from './blockers.js';
+import type { QueueConfig } from './blockers.js';
 import type { QueueNode } from './queue-node.js';
 import type { RecipeDeps } from './shared-session.js';
-import { formatPrefix } from './wait-queue.js';
 
 export function createLock(deps: RecipeDeps, path: string): Lock {
-  const config = { path, prefix: formatPrefix('lock'), limit: 1 };
+  const config = { path, prefix: formatQueuePrefix({ kind: 'lock', limit: 1 }), limit: 1 };
   return createLockMethods(deps, config, ({ signal, createRevision }) => ({
     signal,
     fencingToken: createRevision,
@@ -25,7 +25,7 @@ export function createLock(deps: RecipeDeps, path: string): Lock {
  * token, because concurrent holders would have different ones.
  */
 export function createSemaphore(deps: RecipeDeps, path: string, limit: number): Semaphore {
-  const config = { path, prefix: formatPrefix(`${PERMIT_KIND}${limit}`), limit };
+  const config = { path, prefix: formatQueuePrefix({ kind: 'semaphore', limit }), limit };
   const methods = createLockMethods(deps, config, ({ signal }) => ({ signal }));
   return Object.assign(methods, { limit });
 }

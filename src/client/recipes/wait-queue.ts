@@ -1,18 +1,14 @@
 /**
- * The wait queue of a lock or election: the ephemeral children of a path, ordered by creation
- * rather than by name so that programs without the SDK can join it. New nodes join only at the
- * back, so a paginated listing finds all of a node's predecessors even if its pages are read at
- * different revisions.
- *
- * The SDK's own nodes are *numbered*: their name is a fixed prefix and the sequence suffix. Within
- * one prefix, name order is creation order, so a range of the queue can be read without the rest.
+ * Reads and watches of a wait queue, whose rules are in `common/model/wait-queue.ts`. New nodes join
+ * only at the back, so a paginated listing finds all of a node's predecessors even if its pages are
+ * read at different revisions.
  */
 
 import { ignoreErrorCodes } from '../../common/model/errors.js';
 import type { Cause } from '../../common/model/event.js';
 import { PAGE_NODES_MAX, REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import type { TreeNode } from '../../common/model/node.js';
-import { lastPathSegment } from '../../common/model/path.js';
+import { formatEndCursor, isQueueNode, parsePrefix } from '../../common/model/wait-queue.js';
 import type { TreeWatch } from '../core/watch.js';
 import type * as api from '../types.js';
 
@@ -50,8 +46,6 @@ export interface DeletionListener {
  */
 export const MAX_TIMEOUT = { timeoutMs: REQUEST_TIMEOUT_MS_MAX } as const;
 
-const SUFFIX_DIGITS = 10;
-const NUMBERED_NAME = /^(.+-seq-)(\d{10})$/;
 /** The first page of a scan is small, because the scan may skip most of the queue. */
 const FIRST_PAGE_NODES = 8;
 
@@ -60,24 +54,7 @@ export function formatPrefix(kind: string): string {
   return `${kind}-seq-`;
 }
 
-export function formatName(prefix: string, sequence: number): string {
-  return prefix + String(sequence).padStart(SUFFIX_DIGITS, '0');
-}
-
-/** Returns a cursor that sorts after all numbered names with this prefix. */
-export function formatEndCursor(prefix: string): string {
-  return `${prefix}:`;
-}
-
-/** Returns the sequence number of a numbered node with this prefix, otherwise undefined. */
-export function parseSequence(path: string, prefix: string): number | undefined {
-  const [, nodePrefix, digits] = NUMBERED_NAME.exec(lastPathSegment(path)) ?? [];
-  return nodePrefix === prefix ? Number(digits) : undefined;
-}
-
-export function isQueueNode({ stat }: TreeNode): boolean {
-  return stat.kind === 'ephemeral';
-}
+export { isQueueNode };
 
 /** Lists all children of a path, following pagination. */
 export async function listAllChildren(
@@ -114,7 +91,7 @@ export async function* scanQueue(
       .catch(ignoreErrorCodes('NO_NODE'));
     if (page === undefined) return;
     for (const node of page.nodes.filter(isQueueNode)) yield { node, revision: page.revision };
-    const prefix = NUMBERED_NAME.exec(page.next ?? '')?.[1];
+    const prefix = parsePrefix(page.next ?? '');
     if (prefix !== undefined && isQueueNode(page.nodes.at(-1)!) && canSkip?.(prefix) === true) {
       after = formatEndCursor(prefix);
     } else {

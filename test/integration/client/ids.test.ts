@@ -119,7 +119,7 @@ test("renewing an ID generator's reserved time range never shortens the range", 
   const lateProcess = createFakeProcess();
   await client.put('/ids/late', 'of another cluster');
   const generator = await createIdGenerator(lateProcess.deps, 'late');
-  const node = async () => (await client.get('/ids/late/0'))!;
+  const node = async () => (await client.get('/ids/late/64'))!;
   const readReservedUntil = async () =>
     JSON.parse(Buffer.from((await node()).data).toString()).until;
   const { version } = (await node()).stat;
@@ -162,6 +162,13 @@ test('a new ID generator finds the only free generator number among 1024, and a 
   expect(Number((generator.next() >> 12n) & 1023n)).toBe(999);
   await expect(ids(client, 'full')).rejects.toThrow(errorWith('OVERLOADED', '1024', '/ids/full'));
   await generator.close();
+});
+
+test('a 53-bit generator starts beside 64 generators with 64 bits and the same name', async () => {
+  await using generators = new AsyncDisposableStack();
+  for (let i = 0; i < 64; i++) generators.use(await ids(client, 'narrowed'));
+  await using narrow = await ids(client, 'narrowed', { bits: 53 });
+  expect(Number.isSafeInteger(narrow.next())).toBe(true);
 });
 
 test('closing a client frees the worker IDs of its generators', async () => {

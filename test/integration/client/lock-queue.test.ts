@@ -77,22 +77,48 @@ test.each([
   },
 );
 
+test.each([{}, { timeoutMs: 0 }])(
+  'the traffic for a free permit does not grow with the holders, with the options %j',
+  async (options) => {
+    const proxy = await startCountingProxy();
+    const path = newPath();
+    const holders = createClient().semaphore(path, { limit: 1000 });
+    const client = createClient(proxy.address);
+    const measure = async (limit: number): Promise<number> => {
+      const before = proxy.bytes;
+      const run = () => client.semaphore(path, { limit }).run(async () => {}, options);
+      for (let i = 0; i < 3; i++) await Promise.all([run(), run()]);
+      return proxy.bytes - before;
+    };
+    await Promise.all(Array.from({ length: 20 }, () => holders.acquire()));
+    const bytes = [await measure(1000), await measure(500)];
+    await Promise.all(Array.from({ length: 200 }, () => holders.acquire()));
+    expect(await measure(1000)).toBeLessThan(1.6 * bytes[0]!);
+    expect(await measure(500)).toBeLessThan(1.6 * bytes[1]!);
+  },
+);
+
 /** A place in the queue: the SDK's, or a node of a program with other names, as in release 0.1.0. */
 interface Contender {
   isGranted: boolean | undefined;
+  readonly limit: number;
   leave(): Promise<unknown>;
 }
 
 test.each([
-  [1, 0],
-  [2, 0],
-  [5, 0],
-  [1, 9_999_999_980],
-  [3, 9_999_999_980],
+  [[1], 0],
+  [[2], 0],
+  [[5], 0],
+  [[1], 9_999_999_980],
+  [[3], 9_999_999_980],
+  [[1, 3, 3], 0],
+  [[2, 6, 6, 9], 0],
+  [[5, 12], 0],
 ])(
-  'with limit %i and numbers from %i, exactly the first contenders hold, however they join and leave',
-  async (limit, createCount) => {
-    const random = createSeededRandom(inject('seed') + limit);
+  'with the limits %j and numbers from %i, exactly the first contenders hold, however they join and leave',
+  async (limits, createCount) => {
+    const random = createSeededRandom(inject('seed') + limits[0]!);
+    const pickLimit = () => limits[random.below(limits.length)]!;
     const path = newPath();
     const clients = [createClient(), createClient(), createClient()];
     await using session = await admin.session();
@@ -101,20 +127,25 @@ test.each([
     const joinWithSdk = (): Contender => {
       const client = clients[random.below(clients.length)]!;
       const controller = new AbortController();
+      const limit = pickLimit();
       const recipe = limit === 1 ? client.lock(path) : client.semaphore(path, { limit });
       const held = recipe.acquire(controller).catch(() => undefined);
       const leave = async () =>
         contender.isGranted ? (await held)!.release() : controller.abort();
-      const contender = { isGranted: false, leave };
+      const contender = { isGranted: false, limit, leave };
       void held.then((lock) => (contender.isGranted = lock !== undefined));
       return contender;
     };
     const joinByHand = async (): Promise<Contender> => {
+      const limit = pickLimit();
       const name = `${limit === 1 ? 'lock' : `permit-of-${limit}`}-0a1b2c3d-`;
       const prefix = random.below(2) === 0 ? name : 'zookeeper-';
       const node = await session.create(`${path}/${prefix}`, '', { sequential: true });
-      return { isGranted: undefined, leave: () => session.delete(node.path) };
+      const ownLimit = prefix === name ? limit : Number.POSITIVE_INFINITY;
+      return { isGranted: undefined, limit: ownLimit, leave: () => session.delete(node.path) };
     };
+    const mayHold = (_: Contender, index: number) =>
+      queue.slice(0, index + 1).every(({ limit }) => index < limit);
     let persistentCount = 0;
     for (let step = 0; step < 100; step++) {
       const dice = random.below(20);
@@ -122,13 +153,14 @@ test.each([
         queue.push(random.below(8) === 0 ? await joinByHand() : joinWithSdk());
       else if (dice === 19) await admin.create(`${path}/nested-${persistentCount++}`);
       else {
-        const bound = random.below(2) === 0 ? Math.min(limit, queue.length) : queue.length;
+        const bound = random.below(2) === 0 ? queue.filter(mayHold).length : queue.length;
         await queue.splice(random.below(bound), 1)[0]!.leave();
       }
       const childCount = queue.length + persistentCount;
       while ((await admin.get(path))!.stat.childCount !== childCount) await sleep(1);
-      while (queue.slice(0, limit).some(({ isGranted }) => isGranted === false)) await sleep(1);
-      expect(queue.slice(limit).filter(({ isGranted }) => isGranted)).toEqual([]);
+      const holders = queue.filter(mayHold);
+      while (holders.some(({ isGranted }) => isGranted === false)) await sleep(1);
+      expect(queue.slice(holders.length).filter(({ isGranted }) => isGranted)).toEqual([]);
     }
   },
 );

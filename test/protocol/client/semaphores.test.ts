@@ -46,38 +46,29 @@ test('a semaphore grants permits in queue order when any permit is released, and
   expect(await listWaiters(clients[0]!, '/semaphores/render')).toEqual([]);
 });
 
-test('acquiring a semaphore with a different limit, or as a lock, fails with a mismatch error', async () => {
-  const [a, b] = semaphoresAt('/semaphores/odd');
-  const permit = await a!.acquire();
-  const other = clients[1]!.semaphore('/semaphores/odd', { limit: 3 });
-  await expect(other.acquire()).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is already used by a semaphore with limit 2, but this is a semaphore with limit 3; use the same limit everywhere, or a different path]`,
-  );
-  await expect(
-    clients[1]!.lock('/semaphores/odd').acquire(),
-  ).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is already used by a semaphore with limit 2, but this is an exclusive lock; use the same limit everywhere, or a different path]`,
-  );
-  await (await b!.acquire()).release();
-  await permit.release();
-  expect(await listWaiters(clients[0]!, '/semaphores/odd')).toEqual([]);
+test('while the limit changes, no call fails, and no holder has more company than its limit', async () => {
+  const path = '/semaphores/odd';
+  const [old, raised] = [2, 30].map((limit, i) => clients[i]!.semaphore(path, { limit }));
+  const noWait = { timeoutMs: 0 };
+  const oldPermit = await old!.acquire();
+  const second = await raised!.acquire(noWait);
+  await expect(raised!.acquire(noWait)).rejects.toEqual(errorWith('TIMEOUT'));
+  const waiting = [raised!.acquire(), raised!.acquire()];
+  await oldPermit.release();
+  const permits = [second, ...(await Promise.all(waiting))];
+  await expect(old!.acquire(noWait)).rejects.toEqual(errorWith('TIMEOUT'));
+  const exclusive = clients[2]!.lock(path).acquire();
+  await Promise.all(permits.map((permit) => permit.release()));
+  await using _lock = await exclusive;
+  await expect(raised!.acquire(noWait)).rejects.toEqual(errorWith('TIMEOUT'));
 });
 
-test('a semaphore acquire with timeoutMs 0 takes a free permit, and still detects a limit mismatch', async () => {
+test('a semaphore acquire with timeoutMs 0 takes a free permit', async () => {
   const noWait = { timeoutMs: 0 };
   const [a, b, c] = semaphoresAt('/semaphores/now');
-  const permit = await a!.acquire(noWait);
-  const other = clients[1]!.semaphore('/semaphores/now', { limit: 3 });
-  await expect(other.acquire(noWait)).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is already used by a semaphore with limit 2, but this is a semaphore with limit 3; use the same limit everywhere, or a different path]`,
-  );
-  const lock = clients[1]!.lock('/semaphores/now');
-  await expect(lock.acquire(noWait)).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is already used by a semaphore with limit 2, but this is an exclusive lock; use the same limit everywhere, or a different path]`,
-  );
-  const second = await b!.acquire(noWait);
+  await using _first = await a!.acquire(noWait);
+  await using _second = await b!.acquire(noWait);
   await expect(c!.acquire(noWait)).rejects.toMatchObject({ code: 'TIMEOUT' });
-  await Promise.all([permit.release(), second.release()]);
 });
 
 test.each([0, -1, 1.5, 1001, '3'])('the semaphore limit %j is rejected as invalid', (limit) => {

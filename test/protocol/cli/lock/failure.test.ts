@@ -92,18 +92,10 @@ it('a lock denied by an ACL keeps the original error and suggests no role', asyn
   });
 });
 
-it('a semaphore limit mismatch exits with 2 and its own message, without the --help hint', async () => {
+it('an invalid argument exits with 2 and the --help hint', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
   const client = cluster.connect();
-  await client.semaphore(PATH, { limit: 2 }).acquire();
-  const mismatchError = await client
-    .lock(PATH)
-    .acquire()
-    .catch((error) => error);
-  expect(describeLockFailure(mismatchError)).toMatchObject({ exitCode: 2, hint: '' });
-  expect(mismatchError).toMatchObject({ code: 'INVALID_ARGUMENT', reason: 'LIMIT_MISMATCH' });
-  expect(describeLockFailure(mismatchError).message).toBe(mismatchError.message);
   const invalid = await client
     .lock(PATH)
     .acquire({ timeoutMs: -1 })
