@@ -25,6 +25,7 @@ const LINE_MAX = 100;
 const MODULES = [
   'errors',
   'tree',
+  'coordination',
   'sessions',
   'release',
   'catalog',

@@ -6,6 +6,7 @@ import type { Connection } from './core/connection.js';
 import { type DeadlineOptions, withDeadline } from './core/deadline.js';
 import { abortedError, clientClosedError } from './core/errors.js';
 import { TreeCalls, type TreeCallsOptions } from './core/node-operations.js';
+import type { ShareListener, ShareStream, ShareTarget } from './core/share-streams.js';
 import { checkOptions } from './core/validate-arguments.js';
 import type * as api from './types.js';
 
@@ -22,6 +23,7 @@ interface SessionHooks {
  */
 export class ClientSession extends TreeCalls implements api.Session {
   readonly #connection: Connection;
+  readonly #root: TreeCallsOptions['root'];
   readonly #endSignal = new EndSignal();
   readonly #listener: Disposable;
   readonly #hooks: SessionHooks;
@@ -29,6 +31,7 @@ export class ClientSession extends TreeCalls implements api.Session {
   constructor(connection: Connection, config: TreeCallsOptions, hooks: SessionHooks) {
     super(connection, config);
     this.#connection = connection;
+    this.#root = config.root;
     this.#hooks = hooks;
     this.#listener = connection.sessionManager.state.listen(() => this.#checkEnded());
     this.#checkEnded();
@@ -62,6 +65,12 @@ export class ClientSession extends TreeCalls implements api.Session {
     options: api.CreateOptions = {},
   ): Promise<api.CreateResult> {
     return super.create(path, data, { kind: 'ephemeral', ...options });
+  }
+
+  /** Opens the stream of a group's participant whose node this session owns. */
+  openShare({ path, createRevision }: ShareTarget, listener: ShareListener): ShareStream {
+    const target = { path: this.#root.toFullPath(path), createRevision };
+    return this.#connection.shares.open(target, listener);
   }
 
   async close(): Promise<void> {

@@ -189,7 +189,15 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     const watch: RecipeDeps['watch'] = (path, signal, scope = 'children') =>
       this.#watch(path, { scope, signal, root: config.root, retryIfDenied: true });
     const recipeOptions = { log, timeoutMs, label, createTimeoutError: this.#createTimeoutError };
-    this.#recipeDeps = { tree: this, watch, session, time, holders, ...recipeOptions };
+    this.#recipeDeps = {
+      tree: this,
+      watch,
+      session,
+      time,
+      random: deps.random,
+      holders,
+      ...recipeOptions,
+    };
     this.#diskCache = createDiskCache(config.cacheDir, {
       time,
       log,

@@ -228,6 +228,7 @@ export type {
   OwnedKey,
   Participant,
   Participation,
+  ShareOptions,
 } from './api/groups.js';
 export type {
   Election,

@@ -7,13 +7,15 @@ export const CLOCK_RATE_ERROR = 0.05;
  * many nodes.
  */
 export const SEMAPHORE_LIMIT_MAX = 1_000;
+/** Stopped keys that one message confirms. With the longest list, it still fits a request. */
+export const STOPS_PER_MESSAGE_MAX = 1_000;
 /**
- * Maximum number of keys that one participant shares. Each participant computes their assignment
- * after every change of an owner, which takes a few milliseconds at this size.
+ * The delay before a key's function is called again after it has thrown. A call that lasts for the
+ * longest delay has recovered.
  */
-export const GROUP_KEYS_MAX = 10_000;
-/** Keys that one transaction claims or releases. With the longest paths, it still fits a request. */
-export const KEYS_PER_WRITE_MAX = 150;
+export const KEY_RESTART_BACKOFF = { baseMs: 200, maxMs: 30_000 } as const;
+/** Number of failing or stuck keys that process warnings name. More would be a flood. */
+export const WARNED_KEYS_MAX = 10;
 /**
  * How long the session of a client's locks stays open without any, so that a loop of acquisitions
  * does not pay two more writes for each. It delays the exit of an idle process by as much.

@@ -3,7 +3,6 @@
  * deploy replaces every server, and each former owner then attempts a delayed write. Fails if a row
  * is lost or a delayed write is accepted.
  */
-import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startTestCluster } from 'rollcall/testing';
 import { findShard, listShards, parseRules } from './rules.mjs';
@@ -57,9 +56,9 @@ async function startServer(name) {
     stop: () => client.close(),
   });
   const me = await client.group(GROUP).join({ value: name });
-  void me.share(SHARDS, async ({ key, signal, fencingToken }) => {
+  void me.share(SHARDS, async ({ key, stopped, fencingToken }) => {
     tokens.set(key, fencingToken);
-    await once(signal, 'abort');
+    await stopped;
     tokens.delete(key);
   });
 }

@@ -22,14 +22,16 @@ export interface KeyOwner {
   readonly fencingToken: number;
 }
 
-/** Context that `Participation.share` passes to its callback. */
+/** Context that `share` passes to its callback. */
 export interface OwnedKey<Key extends GroupKey = string> {
   readonly key: Key;
   /**
-   * Aborts when the key must move or may have been lost. The next owner starts after the callback
-   * has returned, or after this participant's session has ended.
+   * Aborts when the key must move or may have been lost, and when the callback has thrown. The next
+   * owner starts after the callback has returned, or after this participant's session has ended.
    */
   readonly signal: AbortSignal;
+  /** Resolves when `signal` aborts, or at once if it has. Unlike the event, it cannot be missed. */
+  readonly stopped: Promise<void>;
   /**
    * Fencing token that increases with each new owner of the key. An external resource is safe only
    * if it rejects tokens lower than the highest that it has seen for this key.
@@ -41,6 +43,14 @@ export interface OwnedKey<Key extends GroupKey = string> {
 export interface JoinOptions extends LockOptions {
   /** Text that the others see, such as an address. Default: the client's label. */
   readonly value?: string | undefined;
+}
+
+/** Options for `Group.share`. */
+export interface ShareOptions {
+  /** Text that the others see, such as an address. Default: the client's label. */
+  readonly value?: string | undefined;
+  /** Hands the keys over and leaves the group. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
@@ -56,25 +66,30 @@ export interface Participation extends AsyncDisposable {
    * At most 10,000 keys of up to 255 bytes, and one call at a time.
    *
    * Resolves when `options.signal` aborts, the participant leaves or the client closes, once all
-   * callbacks have returned. If a callback throws before its signal aborts, all keys are handed over
-   * and the call rejects with that error.
+   * callbacks have returned. A callback that throws is logged and called again, after 0.1 to 30 s.
+   * Rejects with UNIMPLEMENTED if the member is older than this SDK.
    */
   share<Key extends GroupKey>(
     keys: Iterable<Key>,
     fn: (owned: OwnedKey<Key>) => unknown,
     options?: Pick<CallOptions, 'signal'>,
   ): Promise<void>;
+  /**
+   * Replaces the keys of the current call of `share`, in the background. Only the keys that are
+   * removed or must move are stopped. Throws INVALID_ARGUMENT if there is no such call.
+   */
+  setKeys(keys: Iterable<GroupKey>): void;
   /** Hands its keys over, which waits for their callbacks, and then leaves the group. */
   leave(): Promise<void>;
 }
 
 /**
- * A continuously updated view of a group, which a process may also join. Disposing it closes it.
+ * A group, which a process can watch, join and share keys in. Disposing it closes it.
  *
  * @example
  * ```ts
- * const me = await client.group('/groups/orders/workers').join({ value: 'host-a' });
- * await me.share(shards, ({ key, signal, fencingToken }) => consume(key, signal, fencingToken));
+ * const workers = client.group('/groups/orders/workers');
+ * await workers.share(shards, ({ key, signal, fencingToken }) => consume(key, signal, fencingToken));
  * ```
  */
 export interface Group extends AsyncDisposable {
@@ -94,8 +109,19 @@ export interface Group extends AsyncDisposable {
   observe(options?: Pick<CallOptions, 'signal'>): AsyncIterable<readonly Participant[]>;
   /** Returns the last known owner of a key, without a request, or undefined if it has none. */
   ownerOf(key: GroupKey): KeyOwner | undefined;
-  /** Joins the group. Fails with DENIED if the client lacks permission. */
+  /** Joins the group, and loads it as `ready` does. Fails with DENIED without permission. */
   join(options?: JoinOptions): Promise<Participation>;
+  /**
+   * Joins the group, shares keys as `Participation.share` does, and leaves when that ends. Unlike
+   * `join`, it does not watch the group, so the process receives only what concerns its own keys.
+   */
+  share<Key extends GroupKey>(
+    keys: Iterable<Key>,
+    fn: (owned: OwnedKey<Key>) => unknown,
+    options?: ShareOptions,
+  ): Promise<void>;
+  /** Like `Participation.setKeys`, for the current call of this group's `share`. */
+  setKeys(keys: Iterable<GroupKey>): void;
   /** Makes the participants that were joined through this view leave, and stops watching. */
   close(): Promise<void>;
 }

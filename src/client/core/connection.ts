@@ -39,6 +39,7 @@ import type { ObservedRevision } from './requests.js';
 import { getResponseRevision } from './responses.js';
 import { logSessionStateChanges, type SessionConfig, SessionManager } from './session.js';
 import { SessionStream, type SessionStreamDeps } from './session-stream.js';
+import { ShareStreams } from './share-streams.js';
 import { getQueueWaitMs } from './silence-detector.js';
 import { createKeepAlive, createTickScheduler, DeadlineTimer, REQUEST_BACKOFF } from './timers.js';
 import { isSignal, validateTimeout } from './validate-arguments.js';
@@ -79,6 +80,7 @@ export class Connection {
   readonly #time: Time;
   readonly #outbox = new Outbox();
   readonly watches: WatchSet;
+  readonly shares = new ShareStreams(() => this.#scheduleFlush());
   readonly #stream: SessionStream;
   /** Logs that the cluster refuses the client, which no caller would learn of. */
   readonly #refusals: AuthErrorTracker;
@@ -327,6 +329,8 @@ export class Connection {
     const outbox = this.#outbox;
     const watches = this.watches;
     const takeId = (): number => outbox.takeId();
+    const share = sessionManager.isAttached ? this.shares.takeMessage(takeId) : undefined;
+    if (share !== undefined) return [share];
     const isPaused = nowMs < this.#pausedUntilMs || sessionManager.isHandshaking;
     outbox.shedLateOperations(nowMs, this.#createTimeoutError);
     // A close request only needs an attached session, even one that cannot accept writes yet.
@@ -353,7 +357,8 @@ export class Connection {
     return messages.length === 0 ? callMessages : [...messages, ...callMessages];
   }
 
-  #onItem({ response, watch, touched, bookmark, live, stale, ended }: wire.StreamItem): void {
+  #onItem(item: wire.StreamItem): void {
+    const { response, watch, touched, bookmark, live, stale, ended } = item;
     if (response !== undefined) this.#onResponse(response);
     else if (watch?.response !== undefined) this.watches.receive(watch.id, watch.response);
     else if (touched !== undefined) this.sessionManager.onTouchAcked(touched, this.#time.nowMs());
@@ -363,6 +368,7 @@ export class Connection {
     else if (live !== undefined) this.watches.confirm(live);
     else if (stale !== undefined) this.watches.onStale(stale.ageMs);
     else if (ended !== undefined) this.#onSessionEnded(ended.cause);
+    else if (item.share !== undefined) this.shares.onItem(item.share);
     if (response?.watching === true) this.watches.stopUnlessAdopted(response.id);
     if (this.#pendingSessionEnd !== undefined && this.#outbox.areWritesResolved)
       this.#loseSession(this.#pendingSessionEnd);
@@ -374,6 +380,7 @@ export class Connection {
       return this.#onHandshakeResponse(response);
     const operation = this.#outbox.takeInFlight(response.id, this.#stream.activity.lastFrameAtMs);
     if (operation === undefined) {
+      if (this.shares.onResponse(response, this.#stream.endpoint)) return;
       if (response.error === undefined) return;
       this.watches.onRejected(response.id, response.error, this.#stream.endpoint);
     } else if (response.error !== undefined) {
@@ -532,6 +539,7 @@ export class Connection {
     this.#pendingSessionEnd = undefined;
     this.#outbox.rewind();
     this.watches.onDetached();
+    this.shares.onDetached();
     this.sessionManager.onDetached(this.#time.nowMs());
   }
 
@@ -613,7 +621,10 @@ export class Connection {
   #checkSilence(nowMs: number): number {
     const { isHandshaking, hasPendingTouch, timeoutMs } = this.sessionManager;
     return this.#stream.checkSilence(nowMs, {
-      call: this.#outbox.inFlightCount > 0 || (isHandshaking && !this.#outbox.isEmpty),
+      call:
+        this.#outbox.inFlightCount > 0 ||
+        this.shares.isAwaitingResponse ||
+        (isHandshaking && !this.#outbox.isEmpty),
       acknowledgement: isHandshaking || hasPendingTouch || this.watches.isStarting,
       bookmarks: this.#expectsBookmarks,
       sessionTimeoutMs: timeoutMs,

@@ -334,6 +334,7 @@ const OPTIONS_BY_CALL = {
   campaign: { timeoutMs: true, signal: true } satisfies OptionSchemaFor<api.LockOptions>,
   'election.run': { value: true, signal: true } satisfies OptionSchemaFor<api.ElectionRunOptions>,
   observe: SIGNAL_OPTIONS,
+  'group.share': { signal: true, value: true } satisfies OptionSchemaFor<api.ShareOptions>,
   join: { value: true, timeoutMs: true, signal: true } satisfies OptionSchemaFor<api.JoinOptions>,
   share: SIGNAL_OPTIONS,
   leader: CALL_OPTIONS,

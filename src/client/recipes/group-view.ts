@@ -1,24 +1,23 @@
 /**
- * A local copy of a group's nodes (see `group-nodes.ts`), which one watch keeps current.
+ * A local copy of a group's participants and owners, which one watch keeps current. The watch starts
+ * when it is first needed, because a worker that only shares keys has no use for it.
  * Invariant: between events, it is the state of the group at `revision`.
  */
 
 import type { Cancel } from '../../common/lib/environment.js';
 import type { RollcallError } from '../../common/model/errors.js';
+import { KEYS_NAME } from '../../common/model/group-nodes.js';
 import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
+import { isQueueNode } from '../../common/model/wait-queue.js';
 import type { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import type { Participant, WatchEvent } from '../types.js';
-import { KEYS_NAME, parseKeyList, SHARES_NAME } from './group-nodes.js';
-import { KeyAssigner } from './key-assignment.js';
 import type { RecipeDeps } from './shared-session.js';
-import { isQueueNode } from './wait-queue.js';
 
-/** A node that a participant has created. */
-export interface OwnedNode {
-  /** The ID of that participant. */
+/** The lock on a key. */
+interface OwnedNode {
+  /** The ID of its owner. */
   readonly participant: string;
-  readonly session: number;
   readonly createRevision: number;
 }
 
@@ -28,11 +27,7 @@ const REWATCH_DELAY_MS = 2_000;
 export class GroupView {
   readonly path: string;
   /** The participants by ID, in the order of joining. */
-  readonly participantsById = new Map<string, Participant & { readonly createRevision: number }>();
-  /** The key lists by hash. */
-  readonly lists = new Map<string, readonly string[]>();
-  /** The offers by participant. */
-  readonly offers = new Map<string, OwnedNode & { readonly hash: string }>();
+  readonly participantsById = new Map<string, Participant>();
   /** The locks by key name. */
   readonly owners = new Map<string, OwnedNode>();
   /** Undefined until the first snapshot. */
@@ -46,7 +41,7 @@ export class GroupView {
   readonly #deps: Pick<RecipeDeps, 'watch' | 'time'>;
   readonly #authErrors: AuthErrorTracker;
   readonly #closeController = new AbortController();
-  #assigner: KeyAssigner | undefined;
+  #isStarted = false;
   #haveParticipantsChanged = false;
   #cancelRewatch: Cancel | undefined;
 
@@ -58,22 +53,17 @@ export class GroupView {
     this.path = path;
     this.#deps = deps;
     this.#authErrors = authErrors;
-    this.#watch();
   }
 
   get isClosed(): boolean {
     return this.#closeController.signal.aborted;
   }
 
-  /** Returns the names of the keys that a participant should own. */
-  assign(participant: string): Set<string> {
-    this.#assigner ??= new KeyAssigner(
-      [...this.participantsById.keys()].flatMap((id) => {
-        const keys = this.lists.get(this.offers.get(id)?.hash ?? '');
-        return keys === undefined ? [] : [{ participant: id, keys }];
-      }),
-    );
-    return this.#assigner.assign(participant, (name) => this.owners.get(name)?.participant);
+  /** Starts the watch unless it has started, and returns the view. */
+  start(): this {
+    if (!this.#isStarted && !this.isClosed) this.#watch();
+    this.#isStarted = true;
+    return this;
   }
 
   close(): void {
@@ -109,43 +99,31 @@ export class GroupView {
     this.error = undefined;
     if (event.type === 'live') return;
     if (event.type === 'snapshot') {
-      for (const map of [this.participantsById, this.lists, this.offers, this.owners]) map.clear();
-      this.#assigner = undefined;
+      this.participantsById.clear();
+      this.owners.clear();
       this.#haveParticipantsChanged = true;
       for (const node of event.nodes.toSorted(compareNodesByCreation)) this.#apply(node, false);
     } else for (const { type, node } of event.changes) this.#apply(node, type === 'deleted');
     this.revision = event.revision;
     if (this.#haveParticipantsChanged) {
       this.#haveParticipantsChanged = false;
-      this.participants.set([...this.participantsById.values()].map(toParticipant));
+      this.participants.set([...this.participantsById.values()]);
     }
     this.changes.set(this.changes.value + 1);
   }
 
   #apply(node: TreeNode, isDeleted: boolean): void {
     const [first = '', second, third] = node.path.slice(this.path.length + 1).split('/');
-    const { owner: session, createRevision, createTime: joinedAt } = node.stat;
+    const { createRevision, createTime: joinedAt } = node.stat;
     const { buffer, byteOffset, byteLength } = node.data;
-    const text = Buffer.from(buffer, byteOffset, byteLength).toString();
-    const update = <T>(map: Map<string, T>, name: string, value: T): void =>
-      void (isDeleted ? map.delete(name) : map.set(name, value));
-    if (first === KEYS_NAME && second !== undefined) {
-      if (third === undefined)
-        update(this.owners, second, { participant: text, session, createRevision });
-      return;
-    }
-    this.#assigner = undefined;
-    if (first === SHARES_NAME && second !== undefined) {
-      if (third === undefined) update(this.lists, second, parseKeyList(text));
-      else
-        update(this.offers, third, { participant: third, session, createRevision, hash: second });
+    const readText = () => Buffer.from(buffer, byteOffset, byteLength).toString();
+    if (first === KEYS_NAME && second !== undefined && third === undefined) {
+      if (isDeleted) this.owners.delete(second);
+      else this.owners.set(second, { participant: readText(), createRevision });
     } else if (first !== '' && second === undefined && isQueueNode(node)) {
-      update(this.participantsById, first, { id: first, value: text, joinedAt, createRevision });
+      if (isDeleted) this.participantsById.delete(first);
+      else this.participantsById.set(first, { id: first, value: readText(), joinedAt });
       this.#haveParticipantsChanged = true;
     }
   }
-}
-
-export function toParticipant({ id, value, joinedAt }: Participant): Participant {
-  return { id, value, joinedAt };
 }

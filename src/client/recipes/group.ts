@@ -1,18 +1,25 @@
 /** Group recipe: a wait queue in which no node waits, and a view of it. */
 
-import { RollcallError } from '../../common/model/errors.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { encodeKey } from '../../common/model/group-nodes.js';
+import { formatQueuePrefix } from '../../common/model/wait-queue.js';
 import { withDeadline } from '../core/deadline.js';
 import { abortedError } from '../core/errors.js';
 import { AuthErrorTracker } from '../core/log.js';
-import { createAbortableIterator } from '../core/observable.js';
-import { checkOptions, checkSignal, checkText, checkTimeout } from '../core/validate-arguments.js';
+import { createAbortableIterator, ObservableValue } from '../core/observable.js';
+import {
+  checkFunction,
+  checkOptions,
+  checkSignal,
+  checkText,
+  checkTimeout,
+} from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import { acquire } from './acquire.js';
-import { encodeKey } from './group-nodes.js';
-import { GroupView, toParticipant } from './group-view.js';
-import { GroupParticipation } from './participation.js';
+import { GroupView } from './group-view.js';
+import type { KeysByText } from './key-sharer.js';
+import { GroupParticipation, indexKeysByText } from './participation.js';
 import type { RecipeDeps } from './shared-session.js';
-import { formatPrefix } from './wait-queue.js';
 
 export class WatchedGroup implements api.Group {
   readonly path: string;
@@ -21,6 +28,8 @@ export class WatchedGroup implements api.Group {
   readonly #view: GroupView;
   readonly #participations = new Set<GroupParticipation>();
   readonly #closeController = new AbortController();
+  /** The keys of the call of `share`, while it lasts. */
+  #sharedKeys: ObservableValue<KeysByText> | undefined;
 
   constructor(deps: RecipeDeps, path: string) {
     this.path = path;
@@ -30,11 +39,11 @@ export class WatchedGroup implements api.Group {
   }
 
   get participants(): readonly api.Participant[] {
-    return this.#view.participants.value ?? [];
+    return this.#view.start().participants.value ?? [];
   }
 
   get isLive(): boolean {
-    return this.#view.isLive;
+    return this.#view.start().isLive;
   }
 
   get error(): RollcallError | undefined {
@@ -48,7 +57,7 @@ export class WatchedGroup implements api.Group {
     checkTimeout(timeoutMs);
     checkSignal(signal);
     const participants = await withDeadline({ time, timeoutMs, signal }, (deadline) =>
-      this.#view.participants.waitFor((value) => value !== undefined, deadline),
+      this.#view.start().participants.waitFor((value) => value !== undefined, deadline),
     );
     if (participants !== undefined) return this;
     if (signal?.aborted === true) throw abortedError(signal);
@@ -60,31 +69,70 @@ export class WatchedGroup implements api.Group {
 
   observe(options: Pick<api.CallOptions, 'signal'> = {}) {
     checkOptions('observe', options);
-    const { participants } = this.#view;
+    const { participants } = this.#view.start();
     return createAbortableIterator(async function* (signal) {
       for await (const value of participants.values(signal)) if (value !== undefined) yield value;
     }, options.signal);
   }
 
   ownerOf(key: api.GroupKey): api.KeyOwner | undefined {
-    const owner = this.#view.owners.get(encodeKey(key));
+    const owner = this.#view.start().owners.get(encodeKey(key));
     const participant = owner && this.#view.participantsById.get(owner.participant);
     if (owner === undefined || participant === undefined) return undefined;
-    return { participant: toParticipant(participant), fencingToken: owner.createRevision };
+    return { participant: { ...participant }, fencingToken: owner.createRevision };
   }
 
   async join(options: api.JoinOptions = {}): Promise<api.Participation> {
     checkOptions('join', options);
-    const [deps, view, closeSignal] = [this.#deps, this.#view, this.#closeController.signal];
+    const view = this.#view.start();
+    const { participation, queueNode } = await this.#join(options);
+    await view.changes.waitFor(() => view.revision >= queueNode.createRevision, queueNode.signal);
+    this.#closeController.signal.throwIfAborted();
+    return participation;
+  }
+
+  async share<Key extends api.GroupKey>(
+    keys: Iterable<Key>,
+    fn: (owned: api.OwnedKey<Key>) => unknown,
+    options: api.ShareOptions = {},
+  ): Promise<void> {
+    checkOptions('group.share', options);
+    checkFunction('fn', fn);
+    const sharedKeys = new ObservableValue(indexKeysByText(keys));
+    this.#closeController.signal.throwIfAborted();
+    this.#deps.holders.stopSignal.throwIfAborted();
+    if (this.#sharedKeys !== undefined)
+      throw invalidArgument('this group already shares keys; change them with setKeys');
+    this.#sharedKeys = sharedKeys;
+    try {
+      await using participation = (await this.#join(options)).participation;
+      await participation.shareKeys(sharedKeys, fn, options.signal);
+    } catch (error) {
+      // The call ends in the same way whether or not it has joined yet.
+      if (!isRollcallError(error, 'CLOSED') && !isRollcallError(error, 'ABORTED')) throw error;
+    } finally {
+      this.#sharedKeys = undefined;
+    }
+  }
+
+  setKeys(keys: Iterable<api.GroupKey>): void {
+    if (this.#sharedKeys === undefined)
+      throw invalidArgument('this group shares no keys; call its share first');
+    this.#sharedKeys.set(indexKeysByText(keys));
+  }
+
+  async #join(options: api.JoinOptions) {
+    const [deps, closeSignal] = [this.#deps, this.#closeController.signal];
     const { value = deps.label, timeoutMs, signal } = options;
     checkText('value', value);
     checkSignal(signal);
     const waitOptions = {
       path: this.path,
-      prefix: formatPrefix('participant'),
+      prefix: formatQueuePrefix({ kind: 'group', limit: Number.POSITIVE_INFINITY }),
       limit: Number.POSITIVE_INFINITY,
       data: value,
       authErrors: this.#authErrors,
+      endsOnDrain: true,
     };
     const place = await withDeadline(
       { time: deps.time, timeoutMs: undefined, signal, closeSignal },
@@ -92,25 +140,18 @@ export class WatchedGroup implements api.Group {
     ).catch((error) => {
       throw closeSignal.aborted ? closeSignal.reason : error;
     });
-    const participation = new GroupParticipation(deps, view, waitOptions, place);
+    const participation = new GroupParticipation(deps, waitOptions, place);
     this.#participations.add(participation);
     void participation.left.then(() => this.#participations.delete(participation));
     if (closeSignal.aborted) await participation.leave();
-    const { createRevision, signal: lostSignal } = place.queueNode;
-    await view.changes.waitFor(() => view.revision >= createRevision, lostSignal);
-    closeSignal.throwIfAborted();
-    return participation;
+    return { participation, queueNode: place.queueNode };
   }
 
   async close(): Promise<void> {
     this.#closeController.abort(this.#createClosedError());
     const participations = [...this.#participations];
-    // A function that closes its own group does not wait for the handover, which needs the view.
-    const closed = Promise.all(participations.map(({ left }) => left)).then(() =>
-      this.#view.close(),
-    );
     await Promise.all(participations.map((participation) => participation.leave()));
-    if (this.#participations.size === 0) await closed;
+    this.#view.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

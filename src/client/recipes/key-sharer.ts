@@ -1,284 +1,248 @@
 /**
- * Runs the keys of one participant for the lifetime of its node. It is a reconciliation loop: after
- * each change it compares the view with the assignment, starts and aborts functions, and writes the
- * difference in one transaction. What it owns is read from the view, not from responses, so a write
- * with an unknown outcome needs no case of its own.
+ * The client's end of a participant's stream, for the lifetime of one node. It offers the keys,
+ * starts and stops them as the member orders, and confirms each stop.
  *
- * Invariant: a function runs only while this session has the key's node, which is deleted only
- * after the function has returned. Exclusion therefore does not depend on the assignment.
+ * Invariant: a token is started at most once, and confirmed only when its function has returned. A
+ * confirmation is therefore safe on any stream, however late it arrives.
  */
 
-import { once } from 'node:events';
-import { EndSignal } from '../../common/lib/async/async-context.js';
-import { sleep } from '../../common/lib/time/timeout.js';
-import { isRollcallError, RollcallError } from '../../common/model/errors.js';
-import { lastPathSegment } from '../../common/model/path.js';
+import type * as wire from '../../common/gen/index.js';
+import type { Cancel } from '../../common/lib/environment.js';
+import { RollcallError } from '../../common/model/errors.js';
+import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
+import type { ClientSession } from '../client-session.js';
 import { onAbort } from '../core/deadline.js';
 import { type AuthErrorTracker, toTransientLog } from '../core/log.js';
-import { createTickScheduler } from '../core/timers.js';
-import { KEYS_PER_WRITE_MAX } from '../limits.js';
-import type { GroupKey, OwnedKey, SessionTransaction } from '../types.js';
-import { KEYS_NAME, type KeyList, SHARES_NAME } from './group-nodes.js';
-import type { GroupView, OwnedNode } from './group-view.js';
-import type { Holder } from './holders.js';
-import {
-  createContainers,
-  isTransient,
-  nodeDeletedError,
-  type QueueNode,
-  RETRY_DELAY_MS,
-} from './queue-node.js';
+import type { ObservableValue } from '../core/observable.js';
+import type { ShareListener, ShareStream } from '../core/share-streams.js';
+import { STOPS_PER_MESSAGE_MAX } from '../limits.js';
+import type { GroupKey } from '../types.js';
+import type { KeyRun, KeyRunner } from './key-runner.js';
+import { isTransient, type QueueNode } from './queue-node.js';
 import type { RecipeDeps } from './shared-session.js';
-import { MAX_TIMEOUT } from './wait-queue.js';
 
-export interface SharerOptions<Key extends GroupKey> {
-  readonly deps: RecipeDeps;
-  readonly view: GroupView;
+/** The application's keys by their text. */
+export type KeysByText = ReadonlyMap<string, GroupKey>;
+
+export interface SharerOptions {
+  readonly deps: Pick<RecipeDeps, 'log' | 'time'>;
+  /** The group's path. */
+  readonly path: string;
   readonly authErrors: AuthErrorTracker;
   /** The participant's node. */
   readonly node: QueueNode;
-  readonly list: KeyList<Key>;
-  readonly fn: (owned: OwnedKey<Key>) => unknown;
-  /** Runs a callback in the async context of the call of `share`. */
-  readonly inContext: (callback: () => void) => void;
-  /** The keys whose functions are running, also for the participant's earlier nodes. */
-  readonly runningKeys: Set<string>;
-  readonly onFunctionEnd: () => void;
+  readonly keys: ObservableValue<KeysByText>;
+  readonly runner: KeyRunner;
   /** Aborts when the keys must be handed over. */
   readonly signal: AbortSignal;
 }
 
-/** A key whose node this participant has created, until the node and the function are both gone. */
-interface Ownership extends Holder {
-  readonly createRevision: number;
-  readonly signal: AbortSignal;
-  isRunning: boolean;
+/** A key and token that the member has named, until it has applied the confirmation. */
+interface Grant extends wire.KeyToken {
+  /** Undefined if it was never started, or has ended. */
+  run: KeyRun | undefined;
 }
 
-interface Write {
-  readonly build: (t: SessionTransaction) => void;
-  /** The container that the write needs. */
-  readonly parent: string;
-}
+/** Delay before sending the state again after the member has rejected it. */
+const REJECTED_RETRY_MS = 2_000;
 
-export class KeySharer<Key extends GroupKey> {
-  /** Settles when all functions have returned and all keys are released or lost. */
+export class KeySharer implements ShareListener {
+  /** Resolves when all functions have returned and all keys are released or lost. */
   readonly done: Promise<void>;
-  /** Resolves when it has aborted its functions and starts no more. */
-  readonly stopped: Promise<unknown>;
-  readonly #stopController = new AbortController();
-  readonly #options: SharerOptions<Key>;
-  readonly #id: string;
-  readonly #ownerships = new Map<string, Ownership>();
-  readonly scheduleUpdate = createTickScheduler(() => this.#update());
+  /** Resolves when it starts no more keys, with the error if the member cannot assign any. */
+  readonly stopped: Promise<RollcallError | undefined>;
+  readonly #options: SharerOptions;
+  readonly #stream: ShareStream;
+  readonly #onStopped: (error: RollcallError | undefined) => void;
+  /** The grants by key and token. A key has two while a lost one is still stopping. */
+  readonly #grants = new Map<string, Grant>();
+  readonly #toConfirm = new Set<Grant>();
+  /** The sequence number with which each confirmation was sent, oldest first. */
+  readonly #confirmed = new Map<Grant, number>();
   #finish: (() => void) | undefined;
   #stopReason: Error | undefined;
-  #failure: { readonly error: unknown } | undefined;
-  #isWriting = false;
-  /** The view must have this revision before the next write, or it would repeat the last one. */
-  #writtenRevision: number;
-  #lastErrorCode: string | undefined;
+  #runCount = 0;
+  #sequence = 0;
+  #applied = 0;
+  #mustSendOffer = true;
+  #mustSendFailures = true;
+  /** While every message has been rejected, no member has claimed a key for this participant. */
+  #rejectedCount = 0;
+  #cancelRetry: Cancel | undefined;
 
-  constructor(options: SharerOptions<Key>) {
-    const { view, node, signal } = options;
+  constructor(options: SharerOptions) {
+    const { node, keys, runner, signal } = options;
+    const { promise: stopped, resolve } = Promise.withResolvers<RollcallError | undefined>();
     this.#options = options;
-    this.stopped = once(this.#stopController.signal, 'abort');
-    this.#id = lastPathSegment(node.path);
-    this.#writtenRevision = node.createRevision;
-    const listener = view.changes.listen(this.scheduleUpdate);
+    this.stopped = stopped;
+    this.#onStopped = resolve;
+    this.#stream = (node.session as ClientSession).openShare(node, this);
+    const listeners = [
+      keys.listen(() => this.#resend({ offer: true })),
+      runner.failureChanges.listen(() => this.#resend({ offer: false })),
+    ];
     const removers = [signal, node.signal, node.session.signal].map((source) =>
       onAbort(source, () => this.#stop(source.reason)),
     );
-    this.done = new Promise((resolve, reject) => {
+    this.done = new Promise((resolve) => {
       this.#finish = () => {
         this.#finish = undefined;
-        listener[Symbol.dispose]();
+        this.#cancelRetry?.();
+        this.#stream.close();
+        for (const listener of listeners) listener[Symbol.dispose]();
         for (const remove of removers) remove();
-        if (this.#failure === undefined) resolve();
-        else reject(this.#failure.error);
+        resolve();
       };
     });
-    this.scheduleUpdate();
+    if (node.session.signal.aborted) this.#stop(node.session.signal.reason);
   }
 
-  /** True if the running code was called from the function of one of the keys. */
-  get isCaller(): boolean {
-    const callers = this.#options.deps.holders.getCallers();
-    return [...this.#ownerships.values()].some((ownership) => callers.includes(ownership));
-  }
-
-  get hasFailed(): boolean {
-    return this.#failure !== undefined;
-  }
-
-  #stop(reason: Error): void {
-    this.#stopReason ??= reason;
-    this.#stopController.abort(reason);
-    for (const ownership of this.#ownerships.values()) ownership.abort(this.#stopReason);
-    this.scheduleUpdate();
-  }
-
-  #update(): void {
-    if (this.#finish === undefined) return;
-    const { view, node } = this.#options;
-    // Reading the state checks the clock, so that nothing starts in a session that a pause has lost.
-    if (['LOST', 'CLOSED'].includes(node.session.state)) {
-      if (![...this.#ownerships.values()].some(({ isRunning }) => isRunning)) this.#finish();
-      return;
+  takeRequest(): Outgoing<wire.ShareRequest> | undefined {
+    if (!this.#mustSendOffer && !this.#mustSendFailures && this.#toConfirm.size === 0)
+      return undefined;
+    const { keys, runner } = this.#options;
+    const sequence = ++this.#sequence;
+    const stopped: wire.KeyToken[] = [];
+    for (const grant of this.#toConfirm.values().take(STOPS_PER_MESSAGE_MAX)) {
+      this.#toConfirm.delete(grant);
+      this.#confirmed.set(grant, sequence);
+      stopped.push({ key: grant.key, fencingToken: grant.fencingToken });
     }
-    const wanted = this.#stopReason === undefined ? view.assign(this.#id) : new Set<string>();
-    this.#updateOwnerships(wanted);
-    if (this.#isWriting || view.revision < this.#writtenRevision) return;
-    const write = this.#planWrite(wanted);
-    if (write !== undefined) void this.#write(write);
-    else if (this.#stopReason !== undefined && this.#ownerships.size === 0) this.#finish();
+    const offered = this.#stopReason === undefined ? keys.value.keys() : [];
+    const offer = this.#mustSendOffer ? { keys: [...offered] } : undefined;
+    const failing = this.#mustSendFailures ? { keys: runner.failing } : undefined;
+    this.#mustSendOffer = false;
+    this.#mustSendFailures = false;
+    return { sequence, offer, stopped, failing };
   }
 
-  #updateOwnerships(wanted: ReadonlySet<string>): void {
-    const { view, runningKeys } = this.#options;
-    const { owners } = view;
-    for (const [name, ownership] of this.#ownerships) {
-      const isOwned = owners.get(name)?.createRevision === ownership.createRevision;
-      if (!ownership.signal.aborted && !(isOwned && wanted.has(name)))
-        ownership.abort(isOwned ? keyMovedError(name) : nodeDeletedError(this.#getKeyPath(name)));
-      if (!isOwned && !ownership.isRunning) this.#ownerships.delete(name);
+  onResponse({ isComplete, start, stop, lost, applied, error }: wire.ShareResponse): void {
+    // Reading the state checks the clock, so nothing starts in a session that a pause has lost.
+    if (this.#options.node.session.state === 'LOST') return;
+    if (isComplete) {
+      const named = new Set([...start, ...stop].map(toGrantId));
+      for (const [id, grant] of this.#grants)
+        if (!named.has(id)) grant.run?.abort(keyLostError(grant.key));
     }
-    for (const [name, owner] of owners)
-      if (this.#isOwn(owner) && !this.#ownerships.has(name) && !runningKeys.has(name))
-        this.#options.inContext(() => this.#start(name, owner.createRevision, wanted.has(name)));
-  }
-
-  /** A group that was deleted and created again may have given this ID to another participant. */
-  #isOwn({ participant, session }: OwnedNode): boolean {
-    const { view, node } = this.#options;
-    if (participant !== this.#id || session !== node.session.id) return false;
-    const { createRevision } = view.participantsById.get(participant) ?? node;
-    return createRevision === node.createRevision;
-  }
-
-  #start(name: string, createRevision: number, isWanted: boolean): void {
-    const { deps, list, fn, runningKeys, onFunctionEnd } = this.#options;
-    const { signal, end: abort } = new EndSignal();
-    const ownership = { createRevision, signal, abort, isRunning: false };
-    const key = list.keysByName.get(name);
-    this.#ownerships.set(name, ownership);
-    if (!isWanted || key === undefined || this.#stopReason !== undefined)
-      return abort(keyMovedError(name));
-    ownership.isRunning = true;
-    runningKeys.add(name);
-    void deps.holders
-      .run(ownership, () => fn({ key, signal, fencingToken: createRevision }))
-      .catch((error) => this.#onFunctionError(key, signal, error))
-      .finally(() => {
-        ownership.isRunning = false;
-        runningKeys.delete(name);
-        onFunctionEnd();
-      });
-  }
-
-  #onFunctionError(key: Key, signal: AbortSignal, error: unknown): void {
-    const { deps, view } = this.#options;
-    if (!signal.aborted) {
-      this.#failure = { error };
-      const text = `the function of the key ${key} has failed`;
-      this.#stop(new RollcallError('ABORTED', text, { cause: error }));
-    } else if (error !== signal.reason && (error as Error | undefined)?.cause !== signal.reason)
-      deps.log.warn({ path: view.path, key, error }, 'a function has failed after it lost its key');
-  }
-
-  /** Returns the next write, or undefined if the nodes are as they should be. */
-  #planWrite(wanted: ReadonlySet<string>): Write | undefined {
-    const { view, list, node, runningKeys } = this.#options;
-    const offer = view.offers.get(this.#id);
-    const ownOffer = offer !== undefined && this.#isOwn(offer) ? offer : undefined;
-    const listPath = `${view.path}/${SHARES_NAME}/${list.hash}`;
-    const offerPath = `${listPath}/${this.#id}`;
-    const isStopping = this.#stopReason !== undefined;
-    if (ownOffer === undefined && !isStopping) {
-      const build = (t: SessionTransaction): void => {
-        t.check(node.path, { createRevision: node.createRevision });
-        if (!view.lists.has(list.hash)) t.create(listPath, list.data, { kind: 'container' });
-        t.createEphemeral(offerPath);
-      };
-      return { build, parent: `${view.path}/${SHARES_NAME}` };
+    for (const order of lost) this.#stopKey(order, keyLostError);
+    for (const order of stop) this.#stopKey(order, keyMovedError);
+    for (const order of start) this.#startKey(order);
+    this.#applied = Math.max(this.#applied, applied);
+    for (const [grant, sequence] of this.#confirmed) {
+      if (sequence > applied) break;
+      this.#confirmed.delete(grant);
+      this.#grants.delete(toGrantId(grant));
     }
-    const deletes = [...this.#ownerships]
-      .filter(([, { signal, isRunning }]) => signal.aborted && !isRunning)
-      .slice(0, KEYS_PER_WRITE_MAX)
-      .map(([name, { createRevision }]) => ({ path: this.#getKeyPath(name), createRevision }));
-    if (ownOffer !== undefined && isStopping)
-      deletes.push({ path: offerPath, createRevision: ownOffer.createRevision });
-    // Releases are written alone, so that a conflicting claim cannot delay another participant.
-    const claims = [...(deletes.length > 0 ? [] : wanted)]
-      .filter(
-        (name) => !view.owners.has(name) && !this.#ownerships.has(name) && !runningKeys.has(name),
-      )
-      .slice(0, KEYS_PER_WRITE_MAX);
-    if (deletes.length + claims.length === 0) return undefined;
-    const build = (t: SessionTransaction): void => {
-      for (const { path, createRevision } of deletes)
-        t.check(path, { createRevision }).delete(path);
-      if (claims.length > 0) t.check(node.path, { createRevision: node.createRevision });
-      for (const name of claims) t.createEphemeral(this.#getKeyPath(name), this.#id);
-    };
-    return { build, parent: `${view.path}/${KEYS_NAME}` };
+    if (error === undefined) this.#options.authErrors.clear();
+    else this.#report(fromErrorDetail(error));
+    this.#finishIfDone();
   }
 
-  async #write({ build, parent }: Write): Promise<void> {
-    const { deps, view, node, authErrors } = this.#options;
-    const plannedRevision = view.revision;
-    this.#isWriting = true;
-    try {
-      this.#writtenRevision = (await node.session.transact(build, MAX_TIMEOUT)).revision;
-      this.#lastErrorCode = undefined;
-      authErrors.clear();
-    } catch (error) {
-      if (isRollcallError(error, 'NO_PARENT'))
-        await createContainers(node.session, parent).catch((cause) => this.#report(cause));
-      else this.#report(error);
-      await this.#catchUp();
-      if (view.revision === plannedRevision)
-        await sleep(deps.time, RETRY_DELAY_MS, node.session.signal);
+  onRejected(error: RollcallError): void {
+    // The list was validated here, so the member does not know the operation.
+    const cause = error.code === 'INVALID_ARGUMENT' ? memberTooOldError(error) : error;
+    if (++this.#rejectedCount === this.#sequence && cause !== error)
+      return this.#stop(cause, cause);
+    this.#report(cause);
+    this.#cancelRetry ??= this.#options.deps.time.after(REJECTED_RETRY_MS, () => {
+      this.#cancelRetry = undefined;
+      this.onDetached();
+      this.#stream.flush();
+    });
+    this.#finishIfDone();
+  }
+
+  onDetached(): void {
+    this.#mustSendOffer = true;
+    this.#mustSendFailures = true;
+    for (const grant of [...this.#confirmed.keys()]) this.#confirm(grant);
+  }
+
+  #startKey(order: wire.KeyToken): void {
+    const { keys, runner } = this.#options;
+    const isKnown = this.#grants.has(toGrantId(order));
+    const grant = this.#getGrant(order);
+    const key = keys.value.get(order.key);
+    if (grant.run !== undefined) return;
+    if (isKnown || key === undefined || this.#stopReason !== undefined) return this.#confirm(grant);
+    this.#runCount++;
+    grant.run = runner.start(key, order.fencingToken);
+    // The function may have ended the sharing before its first await.
+    if (this.#stopReason !== undefined) grant.run.abort(this.#stopReason);
+    void grant.run.ended.then(() => {
+      this.#runCount--;
+      grant.run = undefined;
+      this.#confirm(grant);
+      this.#finishIfDone();
+    });
+  }
+
+  #stopKey(order: wire.KeyToken, createReason: (key: string) => RollcallError): void {
+    const grant = this.#getGrant(order);
+    if (grant.run === undefined) this.#confirm(grant);
+    else grant.run.abort(createReason(order.key));
+  }
+
+  #getGrant(order: wire.KeyToken): Grant {
+    const { key, fencingToken } = order;
+    return this.#grants.getOrInsert(toGrantId(order), { key, fencingToken, run: undefined });
+  }
+
+  #confirm(grant: Grant): void {
+    this.#confirmed.delete(grant);
+    this.#toConfirm.add(grant);
+    if (this.#finish !== undefined) this.#stream.flush();
+  }
+
+  #resend({ offer }: { readonly offer: boolean }): void {
+    this.#mustSendOffer ||= offer;
+    this.#mustSendFailures ||= !offer;
+    this.#stream.flush();
+  }
+
+  #stop(reason: Error, failure?: RollcallError): void {
+    if (this.#stopReason === undefined) {
+      this.#stopReason = reason;
+      this.#onStopped(failure);
+      this.#resend({ offer: true });
+      for (const { run } of this.#grants.values()) run?.abort(reason);
     }
-    this.#isWriting = false;
-    this.scheduleUpdate();
+    this.#finishIfDone();
   }
 
-  /**
-   * Waits until the view has the effect of a failed write, if any, and its cause. The first read
-   * follows the write, and the events precede the response to the second (guarantees C5 and W10).
-   */
-  async #catchUp(): Promise<void> {
-    const { deps, view, node } = this.#options;
-    const { signal } = node.session;
-    while (!signal.aborted) {
-      try {
-        await node.session.get(view.path, MAX_TIMEOUT);
-        await deps.tree.get(view.path, { ...MAX_TIMEOUT, signal });
-        return;
-      } catch (error) {
-        this.#report(error);
-        await sleep(deps.time, RETRY_DELAY_MS, signal);
-      }
-    }
+  #finishIfDone(): void {
+    if (this.#stopReason === undefined || this.#runCount > 0) return;
+    const isReleased =
+      !this.#mustSendOffer && this.#grants.size === 0 && this.#applied === this.#sequence;
+    const hasNoKeys = isReleased || this.#rejectedCount === this.#sequence;
+    if (hasNoKeys || this.#options.node.session.signal.aborted) this.#finish?.();
   }
 
-  #report(error: unknown): void {
-    const { deps, view, node, authErrors } = this.#options;
-    const code = isRollcallError(error) ? error.code : 'INTERNAL';
-    const isConflict = code === 'NODE_EXISTS' || code === 'GUARD_FAILED';
-    if (isConflict || node.signal.aborted || authErrors.recordIfAuthError(error)) return;
+  #report(error: RollcallError): void {
+    const { deps, path, authErrors } = this.#options;
+    if (authErrors.recordIfAuthError(error)) return;
     const log = isTransient(error) ? toTransientLog(deps.log) : deps.log;
-    if (code !== this.#lastErrorCode)
-      log.warn({ path: view.path, error }, 'cannot update the keys of a group; retrying');
-    this.#lastErrorCode = code;
-  }
-
-  #getKeyPath(name: string): string {
-    return `${this.#options.view.path}/${KEYS_NAME}/${name}`;
+    log.warn({ path, error }, 'cannot update the keys of a group; retrying');
   }
 }
 
-function keyMovedError(name: string): RollcallError {
-  return new RollcallError('ABORTED', `the key ${name} moves to another participant`);
+function toGrantId({ key, fencingToken }: wire.KeyToken): string {
+  return `${fencingToken} ${key}`;
+}
+
+function keyMovedError(key: string): RollcallError {
+  return new RollcallError('ABORTED', `the key ${key} moves to another participant`);
+}
+
+function keyLostError(key: string): RollcallError {
+  return new RollcallError('NO_NODE', `the node of the key ${key} was deleted by another client`);
+}
+
+function memberTooOldError({ endpoint }: RollcallError): RollcallError {
+  return new RollcallError(
+    'UNIMPLEMENTED',
+    `the member ${endpoint} is older than this SDK, and cannot assign the keys of a group: upgrade all members before the workers`,
+    { ...(endpoint !== undefined && { endpoint }) },
+  );
 }

@@ -3,9 +3,9 @@
  * runs a `KeySharer` for each node. A function that outlasts its node holds back only its own key.
  */
 
-import { bindAsyncContext } from '../../common/lib/async/async-context.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import { indexKeys } from '../../common/model/group-nodes.js';
 import { lastPathSegment } from '../../common/model/path.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
 import { toTransientLog } from '../core/log.js';
@@ -13,9 +13,8 @@ import { ObservableValue } from '../core/observable.js';
 import { checkFunction, checkOptions, checkSignal } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import { type AcquiredLock, acquire, type WaitOptions } from './acquire.js';
-import { createKeyList } from './group-nodes.js';
-import type { GroupView } from './group-view.js';
-import { KeySharer } from './key-sharer.js';
+import { KeyRunner } from './key-runner.js';
+import { KeySharer, type KeysByText } from './key-sharer.js';
 import { type QueueNode, RETRY_DELAY_MS } from './queue-node.js';
 import type { RecipeDeps } from './shared-session.js';
 
@@ -23,25 +22,25 @@ export class GroupParticipation implements api.Participation {
   /** Resolves when the participant has left for good. */
   readonly left: Promise<void>;
   readonly #deps: RecipeDeps;
-  readonly #view: GroupView;
   readonly #waitOptions: WaitOptions;
   readonly #node: ObservableValue<QueueNode>;
   readonly #leaveController = new AbortController();
   /** The sharer of the current node, and the earlier ones whose functions are still running. */
-  readonly #sharers = new Set<
-    Pick<KeySharer<api.GroupKey>, 'done' | 'isCaller' | 'scheduleUpdate'>
-  >();
-  #isSharing = false;
+  readonly #sharers = new Set<KeySharer>();
+  /** The call of `share`, while it lasts. */
+  #sharing: { readonly keys: ObservableValue<KeysByText>; readonly runner: KeyRunner } | undefined;
 
-  constructor(deps: RecipeDeps, view: GroupView, waitOptions: WaitOptions, first: AcquiredLock) {
+  constructor(deps: RecipeDeps, waitOptions: WaitOptions, first: AcquiredLock) {
     this.#deps = deps;
-    this.#view = view;
     this.#waitOptions = { ...waitOptions, isRejoining: true };
     this.#node = new ObservableValue(first.queueNode);
-    const { stopSignal } = deps.holders;
-    const onClose = (): void => this.#leaveController.abort(stopSignal.reason);
-    if (stopSignal.aborted) onClose();
-    this.left = this.#stayJoined(first).finally(onAbort(stopSignal, onClose));
+    const { handovers } = deps.holders;
+    const onDrain = (): void => {
+      this.#leaveController.abort(handovers.signal.reason);
+      handovers.track(this.left);
+    };
+    this.left = this.#stayJoined(first).finally(onAbort(handovers.signal, onDrain));
+    if (handovers.signal.aborted) onDrain();
   }
 
   get id(): string {
@@ -56,47 +55,57 @@ export class GroupParticipation implements api.Participation {
     checkOptions('share', options);
     checkSignal(options.signal);
     checkFunction('fn', fn);
-    const list = createKeyList(keys);
-    const [deps, view, { authErrors }] = [this.#deps, this.#view, this.#waitOptions];
-    const closeSignal = this.#leaveController.signal;
-    if (this.#isSharing)
-      throw invalidArgument('this participant already shares keys; end that call of share first');
-    const inContext = bindAsyncContext((callback: () => void) => callback());
-    const runningKeys = new Set<string>();
-    const onFunctionEnd = (): void => {
-      for (const sharer of this.#sharers) sharer.scheduleUpdate();
-    };
-    const shared = { deps, view, authErrors, list, fn, inContext, runningKeys, onFunctionEnd };
+    await this.shareKeys(new ObservableValue(indexKeysByText(keys)), fn, options.signal);
+  }
+
+  /** Like `share`, with validated arguments. */
+  async shareKeys<Key extends api.GroupKey>(
+    keys: ObservableValue<KeysByText>,
+    fn: (owned: api.OwnedKey<Key>) => unknown,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    const [deps, closeSignal] = [this.#deps, this.#leaveController.signal];
+    if (this.#sharing !== undefined)
+      throw invalidArgument('this participant already shares keys; change them with setKeys');
+    const { path, authErrors } = this.#waitOptions;
+    const runner = new KeyRunner(deps, path, fn as (owned: api.OwnedKey<api.GroupKey>) => unknown);
     const shareUntil = async (signal: AbortSignal): Promise<void> => {
       closeSignal.throwIfAborted();
-      for (;;) {
+      let failure: RollcallError | undefined;
+      while (failure === undefined) {
         const node = await this.#node.waitFor((it) => !it.signal.aborted, signal);
-        if (node === undefined || signal.aborted) return this.#waitForSharers();
+        if (node === undefined || signal.aborted) break;
         if (node.signal.aborted) continue;
-        const sharer = new KeySharer({ ...shared, node, signal });
+        const sharer = new KeySharer({ deps, path, authErrors, keys, runner, node, signal });
         this.#sharers.add(sharer);
-        const ended = Promise.allSettled([sharer.done]).then(() => this.#sharers.delete(sharer));
-        await Promise.race([sharer.stopped, ended]);
-        if (sharer.hasFailed) return this.#waitForSharers().then(() => sharer.done);
+        void sharer.done.then(() => this.#sharers.delete(sharer));
+        failure = await sharer.stopped;
       }
+      await this.#waitForSharers();
+      if (failure !== undefined) throw failure;
     };
-    this.#isSharing = true;
+    this.#sharing = { keys, runner };
     try {
-      const { signal } = options;
       await withDeadline(
         { time: deps.time, timeoutMs: undefined, signal, closeSignal },
         shareUntil,
       );
     } finally {
-      this.#isSharing = false;
-      if (deps.holders.stopSignal.aborted) await deps.holders.waitUntilClosed();
+      this.#sharing = undefined;
+      if (deps.holders.handovers.signal.aborted) await deps.holders.waitUntilClosed(signal);
     }
+  }
+
+  setKeys(keys: Iterable<api.GroupKey>): void {
+    if (this.#sharing === undefined)
+      throw invalidArgument('this participant shares no keys; call share first');
+    this.#sharing.keys.set(indexKeysByText(keys));
   }
 
   async leave(): Promise<void> {
     this.#leaveController.abort(new RollcallError('CLOSED', 'the participant has left its group'));
     // Leaving waits for the function that has called this.
-    if (![...this.#sharers].some(({ isCaller }) => isCaller)) await this.left;
+    if (this.#sharing?.runner.isCaller !== true) await this.left;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -115,7 +124,7 @@ export class GroupParticipation implements api.Participation {
       if (signal.aborted) break;
       const error = queueNode.signal.reason;
       toTransientLog(log).warn(
-        { path: this.#view.path, error },
+        { path: this.#waitOptions.path, error },
         'lost the place in the group; rejoining',
       );
       await sleep(time, RETRY_DELAY_MS, signal);
@@ -125,7 +134,7 @@ export class GroupParticipation implements api.Participation {
   }
 
   async #waitForSharers(): Promise<void> {
-    await Promise.allSettled([...this.#sharers].map(({ done }) => done));
+    await Promise.all([...this.#sharers].map(({ done }) => done));
   }
 
   /** The place keeps its session open, so it is released only after the functions have returned. */
@@ -141,11 +150,20 @@ export class GroupParticipation implements api.Participation {
       return await acquire(this.#deps, this.#waitOptions, { signal });
     } catch (error) {
       if (!signal.aborted)
-        this.#deps.log.error({ path: this.#view.path, error }, 'cannot rejoin the group');
+        this.#deps.log.error({ path: this.#waitOptions.path, error }, 'cannot rejoin the group');
       this.#leaveController.abort(error);
       return undefined;
     }
   }
+}
+
+/** Validates a list of keys. */
+export function indexKeysByText(keys: Iterable<api.GroupKey>): KeysByText {
+  return new Map(
+    indexKeys(keys)
+      .values()
+      .map((key) => [String(key), key]),
+  );
 }
 
 function waitForAbort(...signals: readonly AbortSignal[]): Promise<void> {

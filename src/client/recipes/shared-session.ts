@@ -3,7 +3,7 @@
  * dependencies of those recipes.
  */
 
-import type { Cancel, Time } from '../../common/lib/environment.js';
+import type { Cancel, Random, Time } from '../../common/lib/environment.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import type { TreeWatch } from '../core/watch.js';
 import { SESSION_LINGER_MS } from '../limits.js';
@@ -99,6 +99,7 @@ export interface RecipeDeps {
   /** The session shared by all of the client's locks and elections. */
   readonly session: SharedSession;
   readonly time: Time;
+  readonly random: Random;
   readonly holders: Holders;
   readonly log: ClientLogger;
   /** Timeout for single requests to the cluster. It does not limit waiting for other holders. */

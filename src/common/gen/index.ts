@@ -2,6 +2,7 @@
 import type * as access from './access.js';
 import type * as catalog from './catalog.js';
 import type * as cluster from './cluster.js';
+import type * as coordination from './coordination.js';
 import type * as errors from './errors.js';
 import type * as release from './release.js';
 import type * as sessions from './sessions.js';
@@ -11,6 +12,7 @@ import type * as tree from './tree.js';
 export * from './access.js';
 export * from './catalog.js';
 export * from './cluster.js';
+export * from './coordination.js';
 export * from './errors.js';
 export * from './release.js';
 export * from './sessions.js';
@@ -106,6 +108,10 @@ export interface Messages {
   InstanceSnapshot: catalog.InstanceSnapshot;
   InstancesRequest: catalog.InstancesRequest;
   InstancesResponse: catalog.InstancesResponse;
+  KeyFailure: coordination.KeyFailure;
+  KeyFailures: coordination.KeyFailures;
+  KeyOffer: coordination.KeyOffer;
+  KeyToken: coordination.KeyToken;
   LargeNode: cluster.LargeNode;
   LargestNodesRequest: cluster.LargestNodesRequest;
   LargestNodesResponse: cluster.LargestNodesResponse;
@@ -216,6 +222,8 @@ export interface Messages {
   SetStateResponse: catalog.SetStateResponse;
   SetStorageQuotaRequest: tree.SetStorageQuotaRequest;
   SetStorageQuotaResponse: tree.SetStorageQuotaResponse;
+  ShareRequest: coordination.ShareRequest;
+  ShareResponse: coordination.ShareResponse;
   SignInInfoRequest: access.SignInInfoRequest;
   SignInInfoResponse: access.SignInInfoResponse;
   SignInProvider: access.SignInProvider;
@@ -239,6 +247,8 @@ export interface Messages {
   StreamOperation: sessions.StreamOperation;
   StreamRequest: sessions.StreamRequest;
   StreamResponse: sessions.StreamResponse;
+  StreamShareRequest: sessions.StreamShareRequest;
+  StreamShareResponse: sessions.StreamShareResponse;
   StreamWatchResponse: sessions.StreamWatchResponse;
   SubscribeRequest: catalog.SubscribeRequest;
   SubscribeResponse: catalog.SubscribeResponse;

@@ -12,6 +12,7 @@ import type {
   ServicesResponse,
   UpdateInstanceRequest,
 } from './catalog.js';
+import type { ShareRequest, ShareResponse } from './coordination.js';
 import type { ErrorDetail } from './errors.js';
 import type { CallReport } from './traffic.js';
 import type {
@@ -302,6 +303,11 @@ export interface StreamOperation {
   readonly getSession: GetSessionRequest | undefined;
   readonly announceHost: AnnounceHostRequest | undefined;
   /**
+   * A message of a group's participant whose node belongs to the stream's session. It needs no
+   * `seq`, and its response, which only confirms the receipt, may overtake others.
+   */
+  readonly share: StreamShareRequest | undefined;
+  /**
    * For a watch: omits service instances that do not match the filter. A changed instance may be
    * reported anyway, because it may have matched before, so the client must filter too.
    */
@@ -334,7 +340,22 @@ export interface StreamOperation {
     | 'setAcl'
     | 'history'
     | 'getSession'
-    | 'announceHost';
+    | 'announceHost'
+    | 'share';
+}
+
+export interface StreamShareRequest {
+  /** The path of the participant's node, and the revision at which it was created. */
+  readonly path: string;
+  readonly createRevision: number;
+  /** If absent, the member stops serving this participant. */
+  readonly request: ShareRequest | undefined;
+}
+
+export interface StreamShareResponse {
+  readonly path: string;
+  readonly createRevision: number;
+  readonly response: ShareResponse | undefined;
 }
 
 export interface StreamResponse {
@@ -383,6 +404,7 @@ export interface StreamItem {
    * 125 ms while data arrives, and once more when the message is complete.
    */
   readonly receivingMs: number | undefined;
+  readonly share: StreamShareResponse | undefined;
   /** Name of the oneof field that is set. */
   readonly item?:
     | 'response'
@@ -395,7 +417,8 @@ export interface StreamItem {
     | 'progress'
     | 'members'
     | 'moveTo'
-    | 'receivingMs';
+    | 'receivingMs'
+    | 'share';
 }
 
 export interface MemberAddresses {

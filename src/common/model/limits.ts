@@ -362,3 +362,11 @@ export const CHECKS_PER_INSTANCE_MAX = 16;
 export const CHECK_ID_BYTES_MAX = 512;
 /** Maximum size of a health check's output, in UTF-8 bytes. It is Consul's default. */
 export const CHECK_OUTPUT_BYTES_MAX = 4096;
+/** Maximum number of keys that one participant of a group offers. A list is sent as one message. */
+export const GROUP_KEYS_MAX = 10_000;
+/** Time after which a key that a participant was ordered to stop is reported as stuck. */
+export const KEY_STUCK_MS = 10_000;
+/** Number of stuck keys, and of failing ones, that are recorded for a participant. */
+export const KEY_PROBLEMS_MAX = 100;
+/** Maximum size of the error that is recorded for a failing key. */
+export const KEY_ERROR_BYTES_MAX = 256;

@@ -7,6 +7,7 @@ import type { ConnectionFence } from '../../common/model/command.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import type { MemberApi } from '../../server/member/member-api.js';
 import type { ApiContext } from '../api/api-context.js';
+import { GroupCoordinators } from '../api/groups/group-coordinator.js';
 import type {
   ProtocolContext,
   ProtocolMetrics,
@@ -32,6 +33,7 @@ export interface GrpcContext extends Omit<ApiContext, 'close'> {
   readonly callers: UnaryCallerPool;
   readonly longCalls: Set<LongCall>;
   readonly streamRegistrations: StreamRegistrations;
+  readonly groups: GroupCoordinators;
   readonly backups: { inProgress: number };
   readonly writeBatcher: WriteBatcher;
   readonly diagnostics?: ProtocolContext['diagnostics'];
@@ -55,6 +57,7 @@ export function createContext(
     callers: new UnaryCallerPool(baseContext),
     longCalls: new Set(),
     streamRegistrations: new StreamRegistrations(baseContext),
+    groups: new GroupCoordinators(baseContext),
     backups: { inProgress: 0 },
     writeBatcher: new WriteBatcher(deps),
   };

@@ -7,6 +7,7 @@
 
 import { SharedFilter } from '../../common/catalog/shared-watch-filter.js';
 import type * as wire from '../../common/gen/index.js';
+import type { SessionAttached } from '../../common/model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
@@ -46,6 +47,7 @@ import type { GrpcContext } from './adapter-context.js';
 import { AttachedCall } from './attached-call.js';
 import { StreamFrames } from './fast-encoders.js';
 import { STALLED_STREAM_OPERATIONS_MAX } from './limits.js';
+import { SessionShares } from './session-shares.js';
 import { tooManyCalls } from './unary-calls.js';
 import { encodeWatchResponses, frameWatchResponses, type WatchFormat } from './watch-encoder.js';
 
@@ -69,6 +71,9 @@ export class SessionStream extends AttachedCall {
   readonly #frames = new StreamFrames();
   readonly #principal: Principal;
   readonly #acks = new AckValidator();
+  /** The group participants of the attached session. Undefined until one shares keys. */
+  #shares: SessionShares | undefined;
+  #attached: SessionAttached | undefined;
   #operationsSinceRead = 0;
   #lastCompletedWrites = 0;
   /** If true, the leader is not notified when the client closes the stream. */
@@ -154,6 +159,7 @@ export class SessionStream extends AttachedCall {
     const requests: Request[] = [];
     const previousPendingCount = this.#pending.size;
     const now = this.context.deps.nowMs();
+    this.#shares?.onActivity(now);
     if (frame.label !== '') requests.push({ type: 'label', label: frame.label });
     if (frame.bookmarkOnTouch) requests.push(BOOKMARK_ON_TOUCH);
     for (const operation of frame.operations) this.#accept(operation, requests, now);
@@ -200,6 +206,7 @@ export class SessionStream extends AttachedCall {
       this.#watchFormats.delete(message.unwatch!);
       return this.#frames.add({ response: { id, done: 0 } });
     }
+    if (name === 'share') return this.#share(id, message.share!);
     const error = this.#checkAdmission(id);
     if (error !== undefined) return this.#reject(id, error);
     const operation = getOperationSpec(name);
@@ -231,6 +238,24 @@ export class SessionStream extends AttachedCall {
     }
   }
 
+  #share(id: number, message: wire.StreamShareRequest): void {
+    if (this.#attached === undefined)
+      return this.#reject(id, new RollcallError('NO_SESSION', 'open or attach a session first'));
+    this.#shares ??= new SessionShares(this.context, this.#principal, this.#attached, (share) => {
+      this.#frames.add({ share });
+      this.#send();
+    });
+    const error = this.#shares.receive(message);
+    if (error === undefined) this.#frames.add({ response: { id, done: 0 } });
+    else this.#reject(id, error);
+  }
+
+  #setSession(attached: SessionAttached | undefined, reason: 'peerClosed' | 'local'): void {
+    this.#shares?.close(reason);
+    this.#shares = undefined;
+    this.#attached = attached;
+  }
+
   #reject(id: number, error: RollcallError): void {
     addError(this.#frames, id, { error, position: 0 });
   }
@@ -259,6 +284,7 @@ export class SessionStream extends AttachedCall {
         return this.#reject(delivery.watch, error);
       }
       default:
+        if (delivery.type === 'sessionEnded') this.#setSession(undefined, 'local');
         return this.#frames.add(toStreamItem(delivery));
     }
   }
@@ -292,6 +318,7 @@ export class SessionStream extends AttachedCall {
 
   #recordAttach(delivery: SuccessDelivery | FailureDelivery): void {
     if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached') return;
+    this.#setSession(delivery.outcome, 'local');
     const error = this.#acks.recordAttach(delivery.outcome.lastSeq);
     if (error !== undefined) this.fail(error);
   }
@@ -327,6 +354,7 @@ export class SessionStream extends AttachedCall {
 
   protected override close(reason: 'peerClosed' | 'local'): boolean {
     if (!super.close(this.#outlivesClient ? 'local' : reason)) return false;
+    this.#setSession(undefined, reason);
     this.context.metrics.inFlight(-this.#pending.size);
     this.#pending.clear();
     return true;
@@ -408,8 +436,8 @@ interface StreamOperationSpec extends OperationSpec<never> {
   readonly name: string;
 }
 
-/** The operations that become service requests. The stream handles `unwatch` itself. */
-type OperationName = Exclude<NonNullable<wire.StreamOperation['operation']>, 'unwatch'>;
+/** The operations that become service requests. The stream handles the others itself. */
+type OperationName = Exclude<NonNullable<wire.StreamOperation['operation']>, 'unwatch' | 'share'>;
 
 const OPERATIONS: {
   readonly [Key in OperationName]: OperationSpec<NonNullable<wire.StreamOperation[Key]>>;

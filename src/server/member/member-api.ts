@@ -39,7 +39,11 @@ import type { LogLine } from '../../common/model/log-buffer.js';
 import type { MembershipRequest, MembershipResponse } from '../../common/model/membership.js';
 import type { TreeNode } from '../../common/model/node.js';
 import type { Omission, OmissionBatch } from '../../common/model/omission.js';
-import type { ForwardedRequest, MemberStatus } from '../../common/model/peer-messages.js';
+import type {
+  ForwardedRequest,
+  MemberStatus,
+  SessionEpoch,
+} from '../../common/model/peer-messages.js';
 import type { RegionReader } from '../../common/model/regions.js';
 import type { ServiceHistory } from '../../common/model/service-history.js';
 import type { Delegator } from '../../common/model/session.js';
@@ -364,6 +368,11 @@ export interface WriteRequest extends RequestBase {
    * it, a `closeSession` is never cancelled.
    */
   readonly proposalTimeoutMs?: number | undefined;
+  /**
+   * For a write without a `seq`: the session in which the member makes it for a client, as that
+   * client's own connection has attached it. It does not count as a heartbeat.
+   */
+  readonly onBehalfOf?: SessionEpoch | undefined;
   /** The write's call, if several calls share the attachment. Its end cancels the write. */
   readonly call?: { readonly isOver: boolean } | undefined;
   /** For access rule changes: the risks that the client has explicitly confirmed. */

@@ -2,6 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import type { Client, Group, GroupKey, OwnedKey } from '../../../src/client/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
@@ -30,10 +31,10 @@ function setUp() {
     onTestFinished(() => client.close());
     const group = client.group(path);
     const me = await group.join({ value });
-    const shared = me.share(keys, async ({ key, signal }) => {
+    const shared = me.share(keys, async ({ key, stopped }) => {
       if (running.has(key)) overlaps.push(key);
       running.set(key, value);
-      await once(signal, 'abort');
+      await stopped;
       stops.push(key);
       await onAborted?.();
       running.delete(key);
@@ -52,6 +53,11 @@ function setUp() {
       )
       .toEqual(expected);
   return { path, running, overlaps, stops, join, waitForCounts };
+}
+
+async function countOffers(path: string): Promise<number> {
+  const { nodes } = await admin.list(path, { recursive: true });
+  return nodes.filter((node) => /\/shares\/\w+\/./.test(node.path)).length;
 }
 
 const KEYS = [0, 1, 2, 3, 4, 5];
@@ -120,7 +126,7 @@ test('participants with different lists own every key once, whatever its name', 
   expect([running.get('retired'), running.get('😀 %2F'), overlaps]).toEqual(['old', 'new', []]);
 });
 
-test.each(['session', 'group', 'participant', 'shares', 'keys'])(
+test.each(['session', 'group', 'participant', 'keys'])(
   'a participant takes its keys again after an operator has removed its %s',
   async (target) => {
     const { path, join, waitForCounts, stops, overlaps } = setUp();
@@ -156,16 +162,96 @@ test.each(['session', 'group', 'participant'])(
   },
 );
 
-test('a function that throws hands all keys over, and share rejects with its error', async () => {
-  const { path, join, waitForCounts } = setUp();
-  await using group = admin.group(path);
-  const me = await group.join();
+test('a participant whose offer was deleted offers its keys again, and stops none', async () => {
+  const { path, join, waitForCounts, stops } = setUp();
+  await join('a', KEYS);
+  await waitForCounts({ a: 6 });
+  await admin.delete(`${path}/shares`, { recursive: true });
+  await expect.poll(() => countOffers(path), { interval: 5 }).toBe(1);
+  expect(stops).toEqual([]);
+});
+
+test('a function that throws is reported and called again, while the other keys keep running', async () => {
+  const warnings: { key?: unknown; error?: unknown }[] = [];
+  const logger = { ...NOOP_LOGGER, warn: (fields: object) => void warnings.push(fields) };
+  await using client = cluster.connect({ logger });
   const failure = new Error('of the work');
-  const work = ({ key, signal }: OwnedKey<number>) =>
-    key === 3 ? Promise.reject(failure) : once(signal, 'abort');
-  await expect(me.share(KEYS, work)).rejects.toBe(failure);
-  await join('b', KEYS);
-  await waitForCounts({ b: 6 });
+  const calls: OwnedKey<number>[] = [];
+  const shared = client.group(setUp().path).share(KEYS, async (owned) => {
+    calls.push(owned);
+    if (owned.key === 3 && calls.length <= KEYS.length) throw failure;
+    await owned.stopped;
+  });
+  await until(() => calls.length > KEYS.length, 'the second call');
+  const [failed, ...others] = calls.filter(({ signal }) => signal.aborted);
+  expect([failed!.key, failed!.signal.reason.cause, others]).toEqual([3, failure, []]);
+  expect(calls.at(-1)).toMatchObject({ key: 3, fencingToken: failed!.fencingToken });
+  expect(warnings).toMatchObject([{ key: 3, error: failure }]);
+  await Promise.all([client.close(), shared]);
+});
+
+test('a new list stops only the keys that it drops', async () => {
+  const { join, waitForCounts, stops, running, overlaps } = setUp();
+  const a = await join('a', KEYS);
+  await waitForCounts({ a: 6 });
+  const b = await join('b', KEYS);
+  await waitForCounts({ a: 3, b: 3 });
+  stops.length = 0;
+  for (const { me } of [a, b]) me.setKeys([...KEYS, 'new']);
+  await until(() => running.size === 7, 'the new key runs');
+  expect(stops).toEqual([]);
+  b.me.setKeys(KEYS);
+  a.me.setKeys(KEYS);
+  await waitForCounts({ a: 3, b: 3 });
+  expect([new Set(stops), overlaps]).toEqual([new Set(['new']), []]);
+});
+
+test('a worker that only shares keys watches nothing but its own node, and leaves at the end', async () => {
+  const { path } = setUp();
+  await using client = cluster.connect();
+  const group = client.group(path);
+  const controller = new AbortController();
+  const started: GroupKey[] = [];
+  expect(() => group.setKeys(['a'])).toThrow(errorWith('INVALID_ARGUMENT'));
+  const work = ({ key, stopped }: OwnedKey) => started.push(key) && stopped;
+  const shared = group.share(['replaced'], work, { value: 'me', signal: controller.signal });
+  group.setKeys(['a']);
+  await until(() => started.length > 0, 'the key runs');
+  await using observer = await admin.group(path).ready();
+  const { id, value } = observer.ownerOf('a')!.participant;
+  expect([started, value]).toEqual([['a'], 'me']);
+  expect(client.describe().watches.map((it) => it.path)).toEqual([`${path}/${id}`]);
+  controller.abort();
+  await shared;
+  await admin.get('/');
+  expect([observer.participants, observer.ownerOf('a')]).toEqual([[], undefined]);
+  await group.share(['a'], work, { signal: controller.signal });
+});
+
+test('a function that begins to wait after its signal has aborted still hands its key over', async () => {
+  const { path, join, waitForCounts } = setUp();
+  await using client = cluster.connect();
+  let startCount = 0;
+  void client.group(path).share(['x', 'y'], async (owned) => {
+    startCount++;
+    await once(owned.signal, 'abort');
+    await owned.stopped;
+  });
+  await until(() => startCount === 2, 'both keys run');
+  await join('b', ['x', 'y']);
+  await waitForCounts({ b: 1 });
+});
+
+test('a quota that rejects a longer list stops no key, and the list applies once it fits', async () => {
+  const { path, join, waitForCounts, stops } = setUp();
+  const { me } = await join('a', KEYS);
+  await waitForCounts({ a: 6 });
+  await admin.admin.setQuota(path, { maxBytes: 300 });
+  me.setKeys([...KEYS, 'x'.repeat(255)]);
+  await expect.poll(() => countOffers(path), { interval: 5 }).toBe(0);
+  await admin.admin.setQuota(path, {});
+  await waitForCounts({ a: 7 });
+  expect(stops).toEqual([]);
 });
 
 test('a function that returns keeps its key, runs in the context of share, and may leave', async () => {
@@ -217,19 +303,17 @@ test('the examples of the groups guide work', async () => {
   const client = cluster.connect();
   const lines: unknown[] = [];
   const shards = new Set<string>();
-  const run = (marker: string) =>
-    new AsyncFunction(
-      'client',
-      'consume',
-      'console',
-      findBlock('docs/guides/groups.md', marker, 'js'),
-    )(client, (key: string, { signal }: OwnedKey) => shards.add(key) && once(signal, 'abort'), {
+  const startConsumer = (key: string) => shards.add(key) && { close: () => shards.delete(key) };
+  const find = (marker: string) => findBlock('docs/guides/groups.md', marker, 'js');
+  const run = (code: string) =>
+    new AsyncFunction('client', 'startConsumer', 'console', code)(client, startConsumer, {
       log: (line: unknown) => lines.push(line),
     });
-  const sharing = run('.share(');
-  await until(() => shards.size === 64, 'all shards run');
-  const observing = run('.observe(');
+  const sharing = run(`setImmediate(() => { ${find('.setKeys(')} });\n${find('.share(')}`);
+  await until(() => shards.size === 65, 'all shards run');
+  const observing = run(find('.observe('));
   await until(() => lines.length === 2, 'two lines');
   expect(lines).toEqual(['10.0.0.7:8080', ['10.0.0.7:8080']]);
   await Promise.all([client.close(), sharing, observing]);
+  expect(shards.size).toBe(0);
 });

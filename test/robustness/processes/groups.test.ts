@@ -95,7 +95,6 @@ test(
   },
 );
 
-// Every worker receives every change, so on one machine the gap also measures their number.
 test.each([3, WORKER_COUNT])(
   'a graceful handover among %i workers never has two owners',
   OPTIONS,

@@ -49,6 +49,13 @@ export class OwnershipLog {
     if (type === 'abort') this.abortCount++;
   }
 
+  /** Returns the keys that run in the given workers, and have not been aborted. */
+  listRunning(workers: Iterable<string> = this.workers.keys()): number[] {
+    const names = new Set(workers);
+    const isLive = ({ worker, times }: Run) => names.has(worker) && times.abort === Infinity;
+    return [...this.#runs].flatMap(([key, runs]) => (runs.some(isLive) ? key : []));
+  }
+
   /** True if each listed key runs in exactly one worker, and the counts differ by at most one. */
   get isSettled(): boolean {
     const counts = new Map([...this.workers.keys()].map((worker) => [worker, 0]));

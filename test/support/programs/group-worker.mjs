@@ -2,7 +2,6 @@
  * Shares keys in a group, and prints when each function starts, is aborted and returns. It has no
  * signal handler. The times are those of the machine's monotonic clock, which all processes share.
  */
-import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
 
@@ -21,11 +20,10 @@ function print(event) {
   lines += `${JSON.stringify({ ...event, atMs: Number(process.hrtime.bigint()) / 1e6 })}\n`;
 }
 
-const me = await client.group(path).join();
-await me.share(keys, async ({ key, signal, fencingToken: token }) => {
+await client.group(path).share(keys, async ({ key, stopped, fencingToken: token }) => {
   const session = client.describe().sessions[0].id;
   print({ type: 'start', key, token, session });
-  await once(signal, 'abort');
+  await stopped;
   print({ type: 'abort', key, token, session });
   if (finishMs !== '0') await sleep(Number(finishMs));
   print({ type: 'return', key, token, session });

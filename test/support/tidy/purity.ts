@@ -7,7 +7,8 @@ const PURE = `common/lib common/model common/admission common/codec common/catal
   common/health/probe-target.ts common/health/probe-ttl.ts protocols/zookeeper/jute
   protocols/zookeeper/four-letter/stats.ts protocols/zookeeper/four-letter/commands.ts
   protocols/dns/wire protocols/dns/name-parser.ts protocols/dns/instance-selection.ts
-  protocols/dns/zone-names.ts protocols/consul-common/metadata.ts protocols/consul-common/nodes.ts`;
+  protocols/dns/zone-names.ts protocols/consul-common/metadata.ts protocols/consul-common/nodes.ts
+  protocols/api/groups/rules`;
 const IMPURE_IN_LIB = `common/lib/async common/lib/fs common/lib/memory common/lib/time
   common/lib/system-random.ts common/lib/runtime.ts`;
 

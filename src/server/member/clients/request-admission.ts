@@ -204,6 +204,7 @@ export class RequestAdmission {
       session: inSession ? binding.session : NO_SESSION,
       epoch: inSession ? binding.epoch : 0,
       ackedSeq: inSession ? binding.ackedSeq : 0,
+      ...request.onBehalfOf,
       ...toSenderIdentity(binding),
       ...(binding.hidesSuspects && { hidesSuspects: true as const }),
     };

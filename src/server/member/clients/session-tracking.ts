@@ -67,9 +67,12 @@ export class SessionTracker {
     if (connection.wasPeerClosed) this.#reportClosed(session, epoch);
   }
 
-  /** Called when a request of the session was applied, whether or not it succeeded. */
-  onActive({ session, epoch }: { readonly session: SessionId; readonly epoch: number }): void {
-    if (session !== NO_SESSION) this.#deps.leaderDuties.sessionActive(session, epoch);
+  /**
+   * Called when a request of the session was applied, whether or not it succeeded. One without a
+   * `seq` was made by a member, and does not show that the client is alive.
+   */
+  onActive({ session, epoch, seq }: SessionEpoch & { readonly seq: number }): void {
+    if (session !== NO_SESSION && seq > 0) this.#deps.leaderDuties.sessionActive(session, epoch);
   }
 
   /** Called when a proposed expiry had no effect because the session was active in the meantime. */

@@ -1,6 +1,6 @@
 /** The workers of a group, each with the production SDK on a simulated machine. */
-import { once } from 'node:events';
-import type { OwnedKey } from '../../../../src/client/index.js';
+import type { Group, OwnedKey } from '../../../../src/client/index.js';
+import { sleep } from '../../../../src/common/lib/time/timeout.js';
 import { asSessionId } from '../../../../src/common/model/id-types.js';
 import {
   GROUP_PATH,
@@ -12,10 +12,19 @@ import {
 } from '../../../support/client/group-scenario.js';
 import type { SimCluster } from '../../interfaces.js';
 import { Machine } from './machine.js';
+import { ReleasedWorker } from './released-worker.js';
+
+const listKeys = (firstKey: number) => Array.from({ length: KEY_COUNT }, (_, i) => firstKey + i);
 
 export class GroupWorkers implements WorkerFleet {
   readonly log = new OwnershipLog();
+  /** The keys whose functions throw after a moment, in every worker. */
+  readonly throwing = new Set<number>();
+  /** The keys whose functions do not return, until they are removed from this set. */
+  readonly hanging = new Set<number>();
   readonly #cluster: SimCluster;
+  readonly #groups = new Map<string, Group>();
+  readonly #releasedWorkers = new Map<string, ReleasedWorker>();
   readonly #machines = new Map<string, Machine>();
   /** The sessions in which a function has started, and which the members still have. */
   readonly #sessions = new Set<number>();
@@ -25,32 +34,49 @@ export class GroupWorkers implements WorkerFleet {
     this.#cluster = cluster;
   }
 
-  start(firstKey: number): string {
+  start(firstKey: number, build: 'current' | 'release' = 'current'): string {
     const name = `w${this.#machines.size}`;
     const random = this.#cluster.world.stream(name);
     const machine = new Machine({ cluster: this.#cluster, name, random, timeoutMs: 5_000 });
-    const keys = Array.from({ length: KEY_COUNT }, (_, i) => firstKey + i);
     this.#machines.set(name, machine);
     this.log.workers.set(name, firstKey);
-    machine.client
-      .group(GROUP_PATH)
-      .join({ value: name })
-      .then((me) => me.share(keys, (owned) => this.#work(machine, owned)))
-      .catch((error) => {
-        if (this.log.workers.has(name)) machine.reportViolation(`has failed: ${error}`);
-      });
+    if (build === 'release') void this.#runReleased(machine, listKeys(firstKey));
+    else {
+      const group = machine.client.group(GROUP_PATH);
+      this.#groups.set(name, group);
+      group
+        .share(listKeys(firstKey), (owned) => this.#work(machine, owned), { value: name })
+        .catch((error) => machine.reportViolation(`has failed: ${error}`));
+    }
     return name;
   }
 
-  async stop(worker: string, how: 'gracefully' | 'kill'): Promise<void> {
+  /** Changes the list of a worker of the current build in place. */
+  setKeys(worker: string, firstKey: number): void {
+    const group = this.#groups.get(worker);
+    if (group === undefined) return;
+    this.log.workers.set(worker, firstKey);
+    this.#machines.get(worker)!.process.run(() => group.setKeys(listKeys(firstKey)));
+  }
+
+  /** `crash` ends only the process, so its connections close. `kill` may take the machine too. */
+  async stop(worker: string, how: 'gracefully' | 'kill' | 'crash'): Promise<void> {
     const machine = this.#machines.get(worker)!;
     this.log.workers.delete(worker);
-    if (how === 'kill') {
+    if (how !== 'gracefully') {
       this.log.frozen.add(worker);
-      return machine.die(machine.random.pick(['exit', 'vanish']));
+      return machine.die(how === 'crash' ? 'exit' : machine.random.pick(['exit', 'vanish']));
     }
-    machine.process.run(() => void machine.client.close().then(() => machine.die('exit')));
+    if (this.#groups.has(worker))
+      machine.process.run(() => void machine.client.close().then(() => machine.die('exit')));
+    else this.#releasedWorkers.get(worker)!.leave();
     while (!machine.isDead) await this.wait(10);
+  }
+
+  /** Returns a node's text, as the most up-to-date member has it. */
+  read(path: string): string | undefined {
+    const node = this.#machines.values().next().value!.nodeAt(path);
+    return node && Buffer.from(node.data).toString();
   }
 
   pause(worker: string, forMs: number): void {
@@ -69,9 +95,19 @@ export class GroupWorkers implements WorkerFleet {
     return this.#cluster.world.run(ms, () => this.#recordSessionEnds());
   }
 
+  async #runReleased(machine: Machine, keys: readonly number[]): Promise<void> {
+    while (this.log.workers.has(machine.name)) {
+      const worker = new ReleasedWorker(machine, GROUP_PATH, keys, (it) => this.#work(machine, it));
+      this.#releasedWorkers.set(machine.name, worker);
+      await worker.run().catch(() => sleep(machine.time, 200));
+    }
+    machine.die('exit');
+  }
+
   /** Runs until its signal aborts, and then needs some time to finish. */
-  async #work(machine: Machine, { key, signal, fencingToken }: OwnedKey<number>): Promise<void> {
-    const session = machine.client.describe().sessions[0]!.id;
+  async #work(machine: Machine, owned: OwnedKey<number>): Promise<void> {
+    const { key, stopped, fencingToken } = owned;
+    const session = machine.client.describe().sessions.at(-1)!.id;
     const record = (type: OwnershipEvent['type']): void =>
       this.log.record(machine.name, {
         type,
@@ -82,8 +118,15 @@ export class GroupWorkers implements WorkerFleet {
       });
     this.#sessions.add(session);
     record('start');
-    await once(signal, 'abort');
+    // A worker of 0.2.0 would exit.
+    const throws = this.throwing.has(key) && this.#groups.has(machine.name);
+    await (throws ? sleep(machine.time, 50, owned.signal) : stopped);
     record('abort');
+    if (throws) {
+      record('return');
+      throw new Error('a bad record');
+    }
+    while (this.hanging.has(key)) await sleep(machine.time, 100);
     const finishMs = machine.random.pick([0, 0, 5, 200]);
     await new Promise<void>((resolve) => machine.time.after(finishMs, resolve));
     record('return');

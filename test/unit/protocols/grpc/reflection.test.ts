@@ -80,7 +80,7 @@ it('a client built from the reflection descriptors produces requests that the se
 });
 
 it('gRPC reflection returns a file by name with all its imports, including well-known types', () => {
-  expect(getDescriptorFiles(queryByFile('rollcall/v1/sessions.proto'))).toHaveLength(6);
+  expect(getDescriptorFiles(queryByFile('rollcall/v1/sessions.proto'))).toHaveLength(7);
   for (const name of ['timestamp', 'struct', 'any', 'duration', 'empty', 'wrappers']) {
     const files = getDescriptorFiles(queryByFile(`google/protobuf/${name}.proto`));
     expect(files).toHaveLength(1);

@@ -1,12 +1,4 @@
-/**
- * Sticky assignment of keys to the participants of a group. It is a pure function of the group's
- * nodes, so all participants compute the same result without a coordinator. A key stays with its
- * owner unless it must move for the numbers of keys to differ by at most one. Hashing would need no
- * state, but spreads a few keys unevenly.
- *
- * Invariant: with equal key lists, carrying out a part of an assignment does not change which other
- * keys must move, so a rebalance stops no key that it does not need to.
- */
+/** The assignment that each worker of 0.2.0 computes for itself, unchanged. */
 
 /** The keys that a participant is willing to own. Equal lists should be the same array. */
 export interface Offer {
