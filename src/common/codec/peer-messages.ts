@@ -453,6 +453,8 @@ export function estimateBytes(message: PeerMessage): number {
       return 32 + 12 * (message.touched.length + message.closed.length);
     case 'checkHeartbeats':
       return 32 + 96 * message.heartbeats.length;
+    case 'status':
+      return 256 + 32 * ((message.readerLags?.length ?? 0) + message.callCounts.length);
     case 'splitReportsReply':
       return 256 + 512 * message.reports.length;
     case 'raft': {

@@ -62,7 +62,8 @@ export interface MemberTime {
 
 /**
  * A batch of client commands that a member forwards to the leader. They have consecutive request
- * numbers, starting at `first`.
+ * numbers, starting at `first`. An empty batch is a probe, which asks for a reply if earlier commands
+ * are missing.
  */
 export interface Forward {
   readonly type: 'forward';

@@ -170,8 +170,7 @@ export class Core {
         return { status: this.status(), reachable: true, silentMs: 0, ...configurationFields };
       const status = this.peers.statuses.get(id)?.status ?? placeholderStatus(member);
       const reachable = this.peers.isReachable(id, this.#nowMs);
-      const silentMs =
-        this.#nowMs - (this.peers.statuses.get(id)?.atMs ?? Number.NEGATIVE_INFINITY);
+      const silentMs = this.peers.getSilentMs(id, this.#nowMs);
       return { status, reachable, silentMs, ...configurationFields };
     });
   }
@@ -414,6 +413,12 @@ export class Core {
     if (raft.leader !== undefined && !isFollowed) return;
     for (const message of messages)
       if (message.type === 'raft' || isFollowed) this.#handleMessage(from, message);
+  }
+
+  /** Called while the bytes of a peer's message arrive slowly, with all others behind it. */
+  receiving(from: MemberId): void {
+    this.raft.peerReceiving(from);
+    this.peers.recordReceiving(from, this.#nowMs);
   }
 
   /**
@@ -708,7 +713,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const { self, boot, tuning, clock, wake, sessionEnded, accessDenied } = options;
   const proposer = createProposer(options);
   const baseParts = createBaseParts(options, core);
-  const { state, raft, peers, originQueue, proposals, recentEvents } = baseParts;
+  const { state, raft, peers, proposals, recentEvents } = baseParts;
   const logClock = { nowMs: () => clock.nowMs(), wallMs: () => baseParts.clocks.wallMs() };
   const timestamps = new MonotonicTimestamps(logClock, () => applier.time);
   const stampMs = (): number => timestamps.next();
@@ -738,7 +743,7 @@ function createComponents(options: CoreOptions, core: CoreCallbacks) {
   const quarantine = createQuarantine({ ...parts, changed: setQuarantined });
   const integrity = new IntegrityMonitor({ ...parts, quarantine }, self);
   const onLeaderChanged = (): void => {
-    originQueue.rewind();
+    baseParts.forwarding.onLeaderChanged();
     digestMarkers.restart();
     integrity.onLeaderChanged();
     const leader = raft.leader === undefined ? '' : peers.nameOf(raft.leader);
@@ -803,7 +808,7 @@ function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const readIndexRounds = new ReadIndexRounds((id) => raft.readIndex(id), tuning.readRetryMs);
   const proposals = new ProposalSizes();
   const clocks = new MemberClocks({ self, boot, clock, peers });
-  const forwarding = new WriteForwarder({ raft, originQueue, clocks, outgoing }, tuning);
+  const forwarding = new WriteForwarder({ raft, peers, originQueue, clocks, outgoing }, tuning);
   return {
     raft,
     peers,

@@ -49,12 +49,9 @@ import { Core, type CoreOptions, type Effects, type Persist } from './member-cor
 import { MemberForwarder } from './member-forwarding.js';
 import { epochSupersededError, formatRemovedMessage } from './membership/membership-planner.js';
 import { streamBackupBlocks } from './replica/backup-stream.js';
+import { CheckpointInstaller, type InstalledCheckpoint } from './replica/checkpoint-installer.js';
 import { Checkpointer } from './replica/checkpointer.js';
-import {
-  CheckpointInstaller,
-  type InstalledCheckpoint,
-  recoverMember,
-} from './replica/startup-recovery.js';
+import { recoverMember } from './replica/startup-recovery.js';
 import { StabilityLogger } from './stability-logger.js';
 import { TickScheduler } from './tick-scheduler.js';
 
@@ -332,6 +329,10 @@ export class Member implements MemberApi, TransportHandler {
     });
   }
 
+  onReceiving(from: MemberId): void {
+    this.#handleInput(() => this.core.receiving(from));
+  }
+
   connected(peer: MemberId): void {
     this.#handleInput(() => this.core.connected(peer));
   }
@@ -528,22 +529,26 @@ export class Member implements MemberApi, TransportHandler {
 
   #install(installRequest: NonNullable<Effects['install']>): void {
     const { logger, installer } = this.#deps;
-    installer.install(installRequest).then(
-      (installedCheckpoint) => {
-        const { index } = installedCheckpoint.meta.snapshot;
-        const fields = { from: installRequest.from, index, bytes: installer.receivedBytes };
-        logger.info(fields, 'installed a checkpoint from the leader');
-        this.#pendingInstall = installedCheckpoint;
-        this.#switchToInstalledState();
-      },
-      (error) => {
-        const isRemote = error instanceof RollcallError && error.code !== 'NEWER_VERSION';
-        if (!isRemote) return this.#stopWithError(error);
-        const fields = { from: installRequest.from, error: error.message };
-        logger.warn({ event: 'state.fetch_failed', ...fields }, 'failed to fetch a checkpoint');
-        this.#handleInput(() => this.core.raft.snapshotFailed(installRequest.from));
-      },
-    );
+    const { from } = installRequest;
+    const hasOtherLeader = () => (this.core.raft.leader ?? from) !== from;
+    installer
+      .install(installRequest, () => !this.#isStopped && !hasOtherLeader())
+      .then(
+        (installedCheckpoint) => {
+          const { index } = installedCheckpoint.meta.snapshot;
+          const fields = { from, index, bytes: installer.receivedBytes };
+          logger.info(fields, 'installed a checkpoint from the leader');
+          this.#pendingInstall = installedCheckpoint;
+          this.#switchToInstalledState();
+        },
+        (error) => {
+          const isRemote = error instanceof RollcallError && error.code !== 'NEWER_VERSION';
+          if (!isRemote) return this.#stopWithError(error);
+          const fields = { from, error: error.message };
+          logger.warn({ event: 'state.fetch_failed', ...fields }, 'failed to fetch a checkpoint');
+          this.#handleInput(() => this.core.raft.snapshotFailed(from));
+        },
+      );
   }
 
   #switchToInstalledState(): void {

@@ -25,6 +25,8 @@ import { RESPONSIVE_SILENCE_MS_MAX } from './limits.js';
 interface ReceivedStatus {
   readonly status: MemberStatus;
   readonly atMs: number;
+  /** Later than `atMs` if the next status has since been waiting behind a slow message. */
+  aliveAtMs: number;
 }
 
 interface MemberIds {
@@ -56,7 +58,7 @@ function impliesDurableTerm(message: RaftMessage): boolean {
   }
 }
 
-/** A member that has sent no status for this long is reported as unreachable. */
+/** A member that has been silent for this long is reported as unreachable. */
 const UNREACHABLE_MS = 2_000;
 
 const HOST_PORT = /^\S+:\d+$/;
@@ -191,6 +193,14 @@ export class Peers {
     this.#lastContactMs.set(from, nowMs);
   }
 
+  /** Records that the bytes of a slow message arrive, so that the member stays reachable. */
+  recordReceiving(from: MemberId, nowMs: number): void {
+    const received = this.#statuses.get(from);
+    if (received === undefined) return;
+    received.aliveAtMs = nowMs;
+    this.recordContact(from, nowMs);
+  }
+
   recordStatus(from: MemberId, status: MemberStatus, nowMs: number): void {
     if (status.id !== from) return;
     const previousStatus = this.#statuses.get(from);
@@ -202,7 +212,7 @@ export class Peers {
     const wasDiscovered = this.#discoveredAddresses.delete(from);
     if (wasDiscovered || previousStatus?.status.peerAddress !== status.peerAddress)
       this.#lastLinkedConfig = undefined;
-    this.#statuses.set(from, { status, atMs: nowMs });
+    this.#statuses.set(from, { status, atMs: nowMs, aliveAtMs: nowMs });
     const { appliedIndex } = status;
     if (appliedIndex > (this.#applied.get(from) ?? NO_INDEX)) this.#applied.set(from, appliedIndex);
   }
@@ -258,8 +268,13 @@ export class Peers {
     return this.#statuses;
   }
 
+  /** Returns for how long a member has sent neither a status nor a part of a slow message. */
+  getSilentMs(id: MemberId, nowMs: number): number {
+    return nowMs - (this.#statuses.get(id)?.aliveAtMs ?? Number.NEGATIVE_INFINITY);
+  }
+
   isReachable(id: MemberId, nowMs: number): boolean {
-    return nowMs - (this.#statuses.get(id)?.atMs ?? Number.NEGATIVE_INFINITY) <= UNREACHABLE_MS;
+    return this.getSilentMs(id, nowMs) <= UNREACHABLE_MS;
   }
 
   /** Returns whether a reachable peer reports that it is overloaded. */

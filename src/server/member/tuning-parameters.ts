@@ -44,7 +44,7 @@ export const DEFAULT_TUNING = {
   splitExpiryMs: 600_000,
   /** A ReadIndex round is retried after this long without a response. */
   readRetryMs: 150,
-  /** Forwarded commands are resent after this long without progress. */
+  /** After this long without progress, a member asks the leader whether it lacks forwarded writes. */
   forwardRetryMs: 500,
   /**
    * Maximum bytes that a member may have forwarded but not applied. This bounds the leader's memory

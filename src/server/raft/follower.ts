@@ -5,7 +5,7 @@
  */
 import { decodeConfiguration } from '../../common/codec/log-batch.js';
 import { assertConfigurationReadable } from '../../common/model/cluster-version.js';
-import { asIndex, type Index } from '../../common/model/id-types.js';
+import { asIndex, type Index, type MemberId } from '../../common/model/id-types.js';
 import type { LogBatch } from '../../common/model/raft-log.js';
 import type {
   Append,
@@ -153,6 +153,16 @@ export function stepHeartbeat(state: ConsensusState, heartbeat: Heartbeat): void
     rejectAppend(state, { from: to, prevIndex: commitIndex, prevTerm: term, round });
   }
   outbox.send({ type: 'heartbeatResponse', from: self, to, term, round });
+}
+
+/**
+ * Treats the bytes of a slow message from the leader as a heartbeat, because the real ones wait
+ * behind it. The response confirms no ReadIndex round, so only timers depend on it.
+ */
+export function stepLeaderReceiving(state: ConsensusState, to: MemberId): void {
+  const { self: from, term, outbox } = state;
+  state.electionTicks = 0;
+  outbox.send({ type: 'heartbeatResponse', from, to, term, round: 0 });
 }
 
 /**

@@ -56,6 +56,7 @@ export function becomeLeader(state: ConsensusState): void {
     announcedIndex: state.commitIndex,
     heartbeatTicks: 0,
     quorumTicks: 0,
+    checkedCommitIndexes: [state.commitIndex, state.commitIndex],
     heartbeatDue: false,
     transfer: undefined,
     uncommittedBytes: log.bytesBetween(asIndex(state.commitIndex + 1), log.lastIndex),
@@ -156,8 +157,9 @@ function isPromotion(before: Configuration, after: Configuration, id: MemberId):
 }
 
 /**
- * Returns whether a learner is less than one in-flight window (`inflightBytesMax`) behind the
- * leader, so that promoting it to voter will not stall commits (Raft thesis 4.2.1).
+ * Returns whether promoting a learner to voter will not stall commits (Raft thesis 4.2.1). Its lag
+ * is measured in time, because a slow link takes minutes for an in-flight window: it must have what
+ * was committed an election timeout ago, or lack no more than one append.
  */
 export function isCaughtUp(state: ConsensusState, leader: Leader, id: MemberId): boolean {
   const { log, options } = state;
@@ -166,7 +168,9 @@ export function isCaughtUp(state: ConsensusState, leader: Leader, id: MemberId):
   // If the entries that the learner lacks have been trimmed, it needs a snapshot first.
   if (progress.matchIndex < log.trimmed.index) return false;
   const lag = log.bytesBetween(asIndex(progress.matchIndex + 1), log.lastIndex);
-  return progress.recentlyActive && lag <= options.limits.inflightBytesMax;
+  const { appendBytesMax, inflightBytesMax } = options.limits;
+  const isKeepingUp = progress.matchIndex >= leader.checkedCommitIndexes[0];
+  return progress.recentlyActive && lag <= (isKeepingUp ? inflightBytesMax : appendBytesMax);
 }
 
 export function stepLeader(state: ConsensusState, leader: Leader, message: RaftMessage): void {
@@ -291,6 +295,7 @@ function tickQuorum(state: ConsensusState, leader: Leader): void {
   leader.quorumTicks += 1;
   if (leader.quorumTicks < state.options.electionTicksMin) return;
   leader.quorumTicks = 0;
+  leader.checkedCommitIndexes = [leader.checkedCommitIndexes[1], state.commitIndex];
   const hasQuorum = isQuorumActive(state, leader);
   for (const progress of leader.progress.values()) progress.recentlyActive = false;
   if (!hasQuorum) becomeFollower(state, state.term, undefined);

@@ -33,6 +33,7 @@ import {
   stepCommit,
   stepHeartbeat,
   stepInstallSnapshot,
+  stepLeaderReceiving,
   stepReadResponse,
 } from './follower.js';
 import { findContradiction } from './fork-detection.js';
@@ -234,6 +235,15 @@ export class Raft {
         ? phase.reads.add({ from: undefined, id })
         : leader !== undefined && forwarded.add(id);
     if (!isQueued) outbox.failReads([id]);
+  }
+
+  /** Reports that the bytes of a peer's message are arriving slowly. */
+  peerReceiving(id: MemberId): void {
+    const state = this.#state;
+    if (state.phase.role === 'leader') {
+      const progress = state.phase.progress.get(id);
+      if (progress !== undefined) progress.recentlyActive = true;
+    } else if (id === state.leader && !state.leaderLost) stepLeaderReceiving(state, id);
   }
 
   /** Reports that a peer closed its connection, and that redialing was refused or timed out. */

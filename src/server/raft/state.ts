@@ -70,6 +70,8 @@ export interface Leader {
   announcedIndex: Index;
   heartbeatTicks: number;
   quorumTicks: number;
+  /** The commit index at the last two quorum checks, the earlier one first. */
+  checkedCommitIndexes: readonly [Index, Index];
   /** True if heartbeats must be sent with the next Ready. */
   heartbeatDue: boolean;
   transfer: Transfer | undefined;

@@ -39,8 +39,8 @@ export const PEER_BULK_QUEUE_BYTES_MAX = 32 * 1024 * 1024;
  */
 export const PEER_URGENT_QUEUE_BYTES_MAX = 1024 * 1024;
 /**
- * Flow control window of a peer link in each direction. At 2 Mbit/s, a ping behind a full window
- * still arrives within its timeout.
+ * The largest flow control window of a peer link in each direction. It is small, because a heartbeat
+ * can wait behind all of it: 0.2 s at 10 Mbit/s.
  */
 export const PEER_WINDOW_BYTES = 256 * 1024;
 /**
@@ -48,6 +48,23 @@ export const PEER_WINDOW_BYTES = 256 * 1024;
  * window, so that the sender does not stall.
  */
 export const PEER_WINDOW_UPDATE_BYTES = 64 * 1024;
+/** The window of a slow or idle link. With less, the sender would stall before each update. */
+export const PEER_WINDOW_BYTES_MIN = PEER_WINDOW_UPDATE_BYTES + PEER_CHUNK_BYTES;
+/**
+ * Between its two limits, the window holds what the link delivers in this time. A session heartbeat
+ * that waits behind it is then confirmed well within `TOUCH_AGE_MS_MAX`.
+ */
+export const PEER_WINDOW_MS = 1_000;
+/**
+ * While a message is incomplete, its receiver reports progress at this interval, which is that of
+ * the heartbeats that wait behind it.
+ */
+export const PEER_PROGRESS_INTERVAL_MS = 100;
+/**
+ * Maximum size of a status or a report of heartbeats that overtakes bulk data. It holds about 300
+ * sessions. Larger ones wait in order, or they could take up a slow link by themselves.
+ */
+export const PEER_URGENT_REPORT_BYTES_MAX = 4 * 1024;
 /**
  * Maximum number of addresses of one DNS name that are contacted concurrently. One response
  * suffices, because every member knows the whole cluster.

@@ -365,6 +365,7 @@ export class SocketTransport implements Transport {
       handler: {
         onHello: (hello) => this.#onPeerHello(peer, hello),
         messages: (from, messages) => this.#deliver(from, messages),
+        receiving: (from) => handler.onReceiving?.(from),
         connected: (id) => {
           // Whatever ended the previous link may have left the channel's connection hanging.
           forwardingChannel.disconnect();
@@ -436,6 +437,7 @@ export class SocketTransport implements Transport {
         isVerifiedByAddress: (hello) => this.#links.get(hello.memberId)?.isFrom(hello) ?? false,
         onHelloAccepted: (inboundLink, peer) => this.#onInboundLinkReady(inboundLink, peer),
         messages: (from, messages) => this.#deliver(from, messages),
+        receiving: (from) => this.#handler!.onReceiving?.(from),
         refused: (rejection) => this.#logRejection(rejection),
         ended: (inboundLink) => this.#removeInboundLink(inboundLink),
       },

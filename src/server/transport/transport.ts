@@ -1,7 +1,7 @@
 /**
  * The interface between a member and its peers. Sending never blocks, and messages may be lost
  * (link down, queue full). On an established link, appends and forwarded writes stay in order,
- * while votes, heartbeats and responses may overtake them. Implemented by `socket-transport.ts`,
+ * while all other messages may overtake them. Implemented by `socket-transport.ts`,
  * and by `testing/memory-network.ts` for the simulator.
  */
 import { ByteWriter } from '../../common/codec/byte-buffer.js';
@@ -22,7 +22,7 @@ import type {
   RememberedProgress,
 } from '../../common/model/peer-messages.js';
 import type { ConfiguredMember } from '../../common/model/raft-log.js';
-import { PEER_CHUNK_BYTES } from './limits.js';
+import { PEER_CHUNK_BYTES, PEER_URGENT_REPORT_BYTES_MAX } from './limits.js';
 import type { Introduction } from './peer-auth.js';
 
 export interface Transport {
@@ -71,6 +71,11 @@ export interface TransportHandler {
    * modified afterwards.
    */
   receive(from: MemberId, messages: readonly PeerMessage[]): void;
+  /**
+   * Called every 100 ms while the bytes of a peer's message arrive slowly. The peer is alive, but
+   * its heartbeats and statuses wait behind that message.
+   */
+  onReceiving?(from: MemberId): void;
   /**
    * Called when a link to the peer is established. Messages sent before this may have been lost.
    */
@@ -274,10 +279,11 @@ function getSendPriority(message: PeerMessage): SendPriority {
     case 'raft':
       return ORDERED_RAFT_TYPES.has(message.message.type) ? 'bulk' : 'urgent';
     case 'forward':
+      return 'bulk';
     case 'sessionReport':
     case 'checkHeartbeats':
     case 'status':
-      return 'bulk';
+      return estimateBytes(message) > PEER_URGENT_REPORT_BYTES_MAX ? 'bulk' : 'urgent';
     default:
       return 'urgent';
   }

@@ -199,10 +199,28 @@ export class Checkpointer {
     const { taken } = this.#stats;
     this.#stats = { taken: taken + 1, tookMs: this.#lastAtMs - startedMs, bytes };
     await this.#unpinStale(sources);
-    const trimPoint = this.#retention.takeTrimPoint(Math.min(...this.#pinned.keys()));
+    const trimIndexMax = Math.min(...this.#pinned.keys(), ...this.#listFollowerIndexes(sources));
+    const trimPoint = this.#retention.takeTrimPoint(trimIndexMax);
     if (trimPoint === undefined || trimPoint.index <= raft.trimmedIndex) return;
     await log.trim(trimPoint);
     raft.trim(trimPoint.index);
+  }
+
+  /**
+   * Returns how far the followers are that are catching up from the log, which is retained for them
+   * within its budget. Otherwise one on a slow link would fall behind the log while it receives it,
+   * and fetch one checkpoint after another.
+   */
+  #listFollowerIndexes({ raft, peers }: CheckpointSources): readonly Index[] {
+    if (this.#isLogTooLarge) return [];
+    const nowMs = this.#options.clock.nowMs();
+    return raft.followers
+      .filter(({ id, mode }) => mode === 'replicate' && peers.isReachable(id, nowMs))
+      .map(({ matchIndex }) => matchIndex);
+  }
+
+  get #isLogTooLarge(): boolean {
+    return this.#options.log.sizeBytes > this.#options.tuning.logBytesMax;
   }
 
   /** Encodes the dirty rows in slices, yielding to the event loop after each. */
@@ -249,10 +267,9 @@ export class Checkpointer {
       ({ id, mode }) => mode === 'snapshot' && peers.isReachable(id, nowMs),
     );
     const sinceMs = nowMs - CHECKPOINT_HELD_MS;
-    const isLogTooLarge = this.#options.log.sizeBytes > this.#options.tuning.logBytesMax;
     for (const [index, pinnedSnapshot] of [...this.#pinned]) {
       if (isInstalling) pinnedSnapshot.usedAtMs = nowMs;
-      if (pinnedSnapshot.usedAtMs > sinceMs && !isLogTooLarge) continue;
+      if (pinnedSnapshot.usedAtMs > sinceMs && !this.#isLogTooLarge) continue;
       this.#pinned.delete(index);
       pinnedSnapshot.isDropped = true;
       await pinnedSnapshot.snapshot.close();

@@ -1,8 +1,9 @@
 /**
  * Write forwarding: sends the writes that this member received to the leader in order, into the
- * local log or over the peer stream. After a leader change, a reconnect or a stall, all unapplied
- * writes are resent. That is safe because the state machine applies each request number exactly
- * once. The leader replaces a write that arrives after its deadline with a no-op.
+ * local log or over the peer stream. After a leader change or a reconnect, all unapplied writes are
+ * resent, and after a stall those that the leader lacks. That is safe because the state machine
+ * applies each request number exactly once. The leader replaces a write that arrives after its
+ * deadline with a no-op.
  */
 
 import { type ClientMemory, GUARANTEED } from '../../../common/admission/client-memory.js';
@@ -19,7 +20,7 @@ import { Fifo } from '../../../common/lib/collections/queue.js';
 import { memberIdentity } from '../../../common/model/access.js';
 import { minVersionForCommand } from '../../../common/model/cluster-version.js';
 import type { Envelope, LeaderCommand } from '../../../common/model/command.js';
-import { type MemberId, NO_SESSION } from '../../../common/model/id-types.js';
+import { type MemberId, NO_SESSION, NO_TERM } from '../../../common/model/id-types.js';
 import { PENDING_BYTES_MAX, RAFT_APPEND_BYTES_MAX } from '../../../common/model/limits.js';
 import type { Forward, ForwardReply } from '../../../common/model/peer-messages.js';
 import type { EntryBatch } from '../../../common/model/raft-log.js';
@@ -33,23 +34,32 @@ import {
   INFLIGHT_WRITE_BYTES_MAX,
   PENDING_REQUEST_BYTES,
 } from '../limits.js';
-import type { PeerOutbox } from '../peers.js';
+import type { PeerOutbox, Peers } from '../peers.js';
 import type { Tuning } from '../tuning-parameters.js';
 import type { MemberClocks } from './member-clocks.js';
 import { failOverdueWrite, getProposalTimeoutMs, usesSeqIfCancelled } from './write-deadlines.js';
 
 interface ForwardingDeps {
-  readonly raft: Pick<Raft, 'leader' | 'role'>;
+  readonly raft: Pick<Raft, 'leader' | 'role' | 'term'>;
+  readonly peers: Pick<Peers, 'maxSupportedVersion'>;
   readonly originQueue: OriginQueue;
   readonly clocks: MemberClocks;
   readonly outgoing: Pick<PeerOutbox, 'send'>;
 }
+
+/** Leaders that support this cluster version respond to every probe that finds a gap. */
+const PROBE_VERSION = 15;
+const NO_WRITES: EntryBatch = { count: 0, offsets: new Uint32Array(1), bytes: new Uint8Array(0) };
 
 export class WriteForwarder {
   readonly #deps: ForwardingDeps;
   readonly #tuning: Tuning;
   #appliedAtProgress = 0;
   #progressAtMs = 0;
+  /** The term of the leader to which the writes were sent. */
+  #leaderTerm = NO_TERM;
+  /** True if the leader has rejected a write, so that the next tick resends. */
+  #isRejected = false;
   /** True if no write was pending at the last tick, and none has arrived since. */
   #isIdle = true;
   #dispatchedAtMs = Number.POSITIVE_INFINITY;
@@ -112,23 +122,46 @@ export class WriteForwarder {
     const { raft, originQueue } = this.#deps;
     if (from !== raft.leader || reply.boot !== originQueue.boot) return;
     if (reply.accepting) originQueue.rewind(reply.next);
-    else this.#progressAtMs = Number.NEGATIVE_INFINITY;
+    else this.#isRejected = true;
   }
 
-  /**
-   * Called on every tick. Resends all unapplied writes if none has been applied for
-   * `forwardRetryMs`.
-   */
+  /** Resends to a new leader, but not to one whose heartbeats were only late. */
+  onLeaderChanged(): void {
+    const { raft, originQueue } = this.#deps;
+    if (raft.leader === undefined || raft.term === this.#leaderTerm) return;
+    this.#leaderTerm = raft.term;
+    originQueue.rewind();
+  }
+
+  /** Called on every tick. Probes the leader if no write has been applied for `forwardRetryMs`. */
   tick(nowMs: number): void {
     const { originQueue } = this.#deps;
+    if (this.#isRejected) originQueue.rewind();
+    this.#isRejected = false;
     this.#isIdle = originQueue.count === 0;
     if (this.#isIdle || originQueue.applied !== this.#appliedAtProgress) {
       this.#appliedAtProgress = originQueue.applied;
       this.#progressAtMs = nowMs;
     } else if (nowMs - this.#progressAtMs >= this.#tuning.forwardRetryMs) {
       this.#progressAtMs = nowMs;
-      originQueue.rewind();
+      this.#probe();
     }
+  }
+
+  /**
+   * Sends an empty batch after the sent writes, to which the leader responds if it lacks some.
+   * Resending them instead would multiply the load on a link that is merely slow.
+   */
+  #probe(): void {
+    const { raft, peers, originQueue, clocks, outgoing } = this.#deps;
+    const { leader } = raft;
+    if (leader === undefined) return;
+    const sentAt = clocks.estimate(leader);
+    if (sentAt === undefined || peers.maxSupportedVersion(leader) < PROBE_VERSION)
+      return originQueue.rewind();
+    const { boot, sent } = originQueue;
+    const probe = { boot, first: sent + 1, batch: NO_WRITES, sentAt, timeoutsMs: [], usesSeq: [] };
+    outgoing.send(leader, { type: 'forward', ...probe });
   }
 }
 
@@ -182,6 +215,10 @@ export class OriginQueue {
 
   get applied(): number {
     return this.#applied;
+  }
+
+  get sent(): number {
+    return this.#sent;
   }
 
   get last(): number {
@@ -434,8 +471,9 @@ export class ForwardAcceptor {
     const transitMs = this.#deps.clocks.elapsedSince(forward.sentAt);
     if (senderProgress === undefined || transitMs === undefined) return undefined;
     const { next, isRejected } = senderProgress;
-    if (first > next)
-      return isRejected ? undefined : { type: 'forwardReply', boot, next, accepting: true };
+    // A probe always gets a reply, because the earlier one may have been lost.
+    if (first > next && isRejected && batch.count > 0) return undefined;
+    if (first > next) return { type: 'forwardReply', boot, next, accepting: !isRejected };
     const skip = next - first;
     if (skip >= batch.count) return undefined;
     const timelyBatch = cancelOverdue(from, forward, Math.max(0, transitMs));

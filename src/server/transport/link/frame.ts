@@ -126,6 +126,10 @@ export class FrameReader {
     this.#onFrame = onFrame;
   }
 
+  get hasPartialFrame(): boolean {
+    return this.#partialFrame.length > 0;
+  }
+
   /**
    * Consumes received bytes. Returns an error if the connection must be closed, otherwise
    * undefined.
@@ -213,6 +217,10 @@ export class FragmentReassembler {
    */
   #buffer = EMPTY;
   #length = 0;
+
+  get hasPartialPayload(): boolean {
+    return this.#length > 0;
+  }
 
   /**
    * Appends a fragment. Returns the complete payload after the last fragment, undefined before

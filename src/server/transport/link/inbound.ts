@@ -29,6 +29,7 @@ export interface InboundLinkEvents {
   /** Called after the peer's hello was accepted and answered. */
   onHelloAccepted(link: InboundLink, peer: MemberId): void;
   messages(from: MemberId, messages: readonly PeerMessage[]): void;
+  receiving(from: MemberId): void;
   refused(rejection: { readonly peer: string; readonly reason: string }): void;
   /** Called exactly once, as the last event, when the link closes. */
   ended(link: InboundLink): void;
@@ -71,6 +72,7 @@ export class InboundLink {
       hello: (hello) => this.#handleHello(hello),
       // Drop messages until the peer is admitted. Members wait for our hello before they send any.
       messages: (messages) => this.#peer && events.messages(this.#peer, messages),
+      receiving: () => this.#peer && events.receiving(this.#peer),
       pong: () => this.#resolveLivenessWaiters(true),
       ended: ({ reason, isRefused, byPeer }) => {
         const isRejectedLocally = isRefused && !byPeer;

@@ -4,6 +4,7 @@
  * Messages sent while the link is down are dropped. Each connection loss causes at most one
  * `peerDown`, and none once the link is up again.
  */
+import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { Logger } from '../../../common/lib/environment.js';
 import type { HostPort } from '../../../common/lib/net/address.js';
@@ -29,6 +30,7 @@ interface LinkHandler {
   /** Called with the peer's hello before it is validated, so the peer may still be rejected. */
   onHello(hello: PeerHello): void;
   messages(from: MemberId, messages: readonly PeerMessage[]): void;
+  receiving(from: MemberId): void;
   connected(peer: MemberId): void;
   peerDown(peer: MemberId): void;
 }
@@ -50,12 +52,36 @@ const REDIAL_DELAY_MS_MAX = 500;
  */
 const STABLE_LINK_MS = 1_000;
 const DROP_LOG_INTERVAL_MS = 1_000;
+/** Timeout for a TCP connection. The kernel repeats a lost SYN after one second. */
+const CONNECT_TIMEOUT_MS = 2_000;
+/** Timeout of each step of the handshake (TLS, authentication, hello) with a nearby peer. */
+const HANDSHAKE_TIMEOUT_MS = 1_000;
+/** Limits the time that is added to a timeout for a distant peer. */
+const DISTANCE_ALLOWANCE_MS_MAX = 5_000;
+
+/**
+ * Extends a timeout by four measured round trips: two for an exchange, and two to repeat a lost
+ * packet. A nearby peer that hangs is thus noticed no later because others are far away.
+ */
+function allowForDistance(timeoutMs: number, roundTripMs: number): number {
+  return timeoutMs + Math.min(4 * roundTripMs, DISTANCE_ALLOWANCE_MS_MAX);
+}
+
+/** Waits until a socket has connected, and returns how long that took. Destroys it on a timeout. */
+async function measureConnect(socket: Socket): Promise<number> {
+  const startMs = performance.now();
+  const cancelTimeout = startResponseTimeout(CONNECT_TIMEOUT_MS, () =>
+    socket.destroy(new Error('timed out connecting')),
+  );
+  await once(socket, 'connect').finally(cancelTimeout);
+  return performance.now() - startMs;
+}
 
 export class PeerLink {
   readonly peer: ConfiguredMember;
   readonly #options: LinkOptions;
   #link: OutboundLink | undefined;
-  /** The socket on which peer authentication is in progress. */
+  /** The socket that is connecting, or on which peer authentication is in progress. */
   #authenticatingSocket: Socket | undefined;
   /** Total traffic of the earlier connections to this peer. */
   #previousTraffic: Traffic = NO_TRAFFIC;
@@ -114,7 +140,7 @@ export class PeerLink {
     this.#closed = true;
     clearTimeout(this.#redialTimer);
     this.#probe?.cancel();
-    this.#authenticatingSocket?.destroy();
+    this.#authenticatingSocket?.on('error', () => {}).destroy(new Error('the link was closed'));
     await this.#link?.close();
   }
 
@@ -130,25 +156,28 @@ export class PeerLink {
     const socket = connect(this.#resolvedAddress);
     this.#authenticatingSocket = socket;
     try {
-      const dialOptions = { expectedName: this.peer.name, timeoutMs: HELLO_TIMEOUT_MS };
+      const roundTripMs = await measureConnect(socket);
+      const timeoutMs = allowForDistance(HANDSHAKE_TIMEOUT_MS, roundTripMs);
+      const dialOptions = { expectedName: this.peer.name, timeoutMs };
       const { socket: authenticatedSocket, peer: identity } = await authenticator.dial(
         socket,
         dialOptions,
       );
       this.#authenticatingSocket = undefined;
       if (this.#closed) authenticatedSocket.destroy();
-      else this.#openLink(authenticatedSocket, identity);
+      else this.#openLink(authenticatedSocket, roundTripMs, identity);
     } catch (error) {
       const isRefused = error instanceof PeerRejectedError;
       this.#scheduleRedial({ reason: (error as Error).message, isRefused, byPeer: false });
     }
   }
 
-  #openLink(socket: Socket, authenticatedPeer?: Introduction): void {
+  #openLink(socket: Socket, roundTripMs: number, authenticatedPeer?: Introduction): void {
     const { peer, hello } = this.#options;
     this.#previousTraffic = this.traffic;
     this.#link = new OutboundLink({
       socket,
+      roundTripMs,
       authenticatedPeer,
       hello,
       peer,
@@ -156,6 +185,7 @@ export class PeerLink {
         onHello: (peerHello) => this.#options.handler.onHello(peerHello),
         up: () => this.#onUp(),
         messages: (messages) => this.#options.handler.messages(peer.id, messages),
+        receiving: () => this.#options.handler.receiving(peer.id),
         ended: (closeInfo) => this.#onClosed(closeInfo),
       },
     });
@@ -320,13 +350,15 @@ interface OutboundLinkEvents {
   onHello(hello: PeerHello): void;
   up(): void;
   messages(messages: readonly PeerMessage[]): void;
+  receiving(): void;
   /** Called exactly once, as the last event, when the link closes. Not called after `close`. */
   ended(closeInfo: ConnectionCloseInfo): void;
 }
 
 interface OutboundLinkOptions {
-  /** The socket to the peer, which may still be connecting. */
   readonly socket: Socket;
+  /** The time that the socket took to connect. */
+  readonly roundTripMs: number;
   /** The authenticated identity of the peer. Undefined if peer authentication is disabled. */
   readonly authenticatedPeer: Introduction | undefined;
   readonly hello: PeerHello;
@@ -334,20 +366,15 @@ interface OutboundLinkOptions {
   readonly events: OutboundLinkEvents;
 }
 
-/**
- * Maximum time from dialing to the peer's hello. Peer authentication, if enabled, has the same
- * timeout.
- */
-const HELLO_TIMEOUT_MS = 1_000;
 /** Time after which a ping goes out with the next messages, which saves both sides a wake-up. */
 const PING_INTERVAL_MS = 900;
-/** Time after which it goes out alone, and also the timeout for the pong. */
+/** Time after which it goes out alone, and also the timeout for a nearby peer's pong. */
 const PING_TIMEOUT_MS = 1_100;
 
 /**
- * One outbound connection to a peer: connects, exchanges hellos, then carries messages. It reports
- * its closure once, with the reason and which side closed it. If the peer misses a ping, the
- * connection is closed locally, which does not imply that the peer's process is gone.
+ * One outbound connection to a peer: exchanges hellos, then carries messages. It reports its
+ * closure once, with the reason and which side closed it. If the peer sends nothing at all after a
+ * ping, the connection is closed locally, which does not imply that the peer's process is gone.
  */
 export class OutboundLink {
   readonly #options: OutboundLinkOptions;
@@ -357,22 +384,26 @@ export class OutboundLink {
   #peerProcessToken = '';
   #isPingAnswered = true;
   #pingedAtMs = performance.now();
-  readonly #cancelTimeout: () => void;
+  /** The duration of the last ping, including its wait behind bulk data. */
+  #roundTripMs: number;
+  /** Cancels the timeout for the hello, or for an overdue pong. */
+  #cancelTimeout: () => void;
   #pingTimer: NodeJS.Timeout | undefined;
 
   constructor(options: OutboundLinkOptions) {
     this.#options = options;
+    this.#roundTripMs = options.roundTripMs;
     this.#connection = new PeerConnection(options.socket, {
       hello: (hello) => this.#handleHello(hello),
       messages: (messages) => options.events.messages(messages),
-      pong: () => {
-        this.#isPingAnswered = true;
-      },
+      receiving: () => options.events.receiving(),
+      pong: () => this.#onPong(),
       ended: (closeInfo) => this.#onClosed(closeInfo),
     });
     this.#connection.hello(options.hello);
     const onTimeout = (): void => this.#connection.abort('timed out waiting for hello');
-    this.#cancelTimeout = startResponseTimeout(HELLO_TIMEOUT_MS, onTimeout);
+    const timeoutMs = allowForDistance(HANDSHAKE_TIMEOUT_MS, this.#roundTripMs);
+    this.#cancelTimeout = startResponseTimeout(timeoutMs, onTimeout);
   }
 
   get isUp(): boolean {
@@ -424,13 +455,27 @@ export class OutboundLink {
       this.#connection.writer.sendControlFrame('ping');
       return;
     }
-    // After a pause of this process, the pong may be waiting in the socket buffer, so let I/O run
-    // first.
-    const pingedAtMs = this.#pingedAtMs;
-    setImmediate(() => {
-      if (!this.#isPingAnswered && this.#pingedAtMs === pingedAtMs)
-        this.#connection.abort('ping timed out');
+    this.#awaitPong();
+  }
+
+  /** The time until the link is given up. Any bytes from the peer restart it. */
+  get #remainingMs(): number {
+    const silentSinceMs = Math.max(this.#pingedAtMs, this.#connection.readAtMs);
+    return silentSinceMs + allowForDistance(PING_TIMEOUT_MS, this.#roundTripMs) - performance.now();
+  }
+
+  #awaitPong(): void {
+    this.#cancelTimeout();
+    this.#cancelTimeout = startResponseTimeout(Math.max(0, this.#remainingMs), () => {
+      if (this.#isPingAnswered) return;
+      if (this.#remainingMs > 0) this.#awaitPong();
+      else this.#connection.abort('ping timed out');
     });
+  }
+
+  #onPong(): void {
+    if (!this.#isPingAnswered) this.#roundTripMs = performance.now() - this.#pingedAtMs;
+    this.#isPingAnswered = true;
   }
 
   #onPingSent(): void {

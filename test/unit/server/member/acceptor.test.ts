@@ -61,6 +61,17 @@ describe('forwarded requests of one member', () => {
     expect(fixture.acceptedNumbers).toEqual([1, 2, 3, 4, 5]);
   });
 
+  it('a probe proposes nothing, and gets a reply only if requests are missing or were rejected', () => {
+    const fixture = AcceptorFixture.open();
+    fixture.accept(makeForward(1, 3));
+    expect(fixture.accept(makeForward(4, 0))).toBeUndefined();
+    expect(fixture.accept(makeForward(6, 0))).toMatchObject({ next: 4, accepting: true });
+    expect(fixture.proposalCount).toBe(1);
+    fixture.isFull = true;
+    fixture.accept(makeForward(4, 2));
+    expect(fixture.accept(makeForward(6, 0))).toMatchObject({ next: 4, accepting: false });
+  });
+
   it('resent requests are accepted once, and only the new part of an overlapping batch is accepted', () => {
     const fixture = AcceptorFixture.open();
     fixture.accept(makeForward(1, 3));

@@ -84,6 +84,24 @@ test.for([
   },
 );
 
+test.for([
+  { isReachable: true, logBytes: 0, isRetained: true },
+  { isReachable: false, logBytes: 0, isRetained: false },
+  { isReachable: true, logBytes: DEFAULT_TUNING.logBytesMax + 1, isRetained: false },
+])(
+  'the log that a slow follower is receiving is retained within its budget: %o',
+  async ({ isReachable, logBytes, isRetained }) => {
+    const { write, consider, trimmedIndex, setInstalling, log } = await setUp();
+    setInstalling({ isReachable, mode: 'replicate' });
+    log.write(logBytes);
+    for (const path of ['/a', '/b', '/c']) {
+      write(path);
+      await consider();
+    }
+    expect(trimmedIndex() === 0).toBe(isRetained);
+  },
+);
+
 function rethrow(error: unknown): void {
   throw error;
 }
@@ -116,7 +134,7 @@ async function setUp(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
     tuning: { ...DEFAULT_TUNING, logRetainedBytes: 0, ...tuning },
     loaded: { ...solo.core.parts.applier.meta, index: solo.core.raft.trimmedIndex },
   });
-  let installing: { readonly isReachable: boolean } | undefined;
+  let installing: { readonly isReachable: boolean; readonly mode?: 'replicate' } | undefined;
   const { raft } = solo.core;
   const follower = { id: asMemberId('follower'), matchIndex: NO_INDEX };
   const sources = {
@@ -128,7 +146,9 @@ async function setUp(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
         return raft.trimmedIndex;
       },
       get followers() {
-        return installing === undefined ? [] : [{ ...follower, mode: 'snapshot' as const }];
+        return installing === undefined
+          ? []
+          : [{ ...follower, mode: installing.mode ?? ('snapshot' as const) }];
       },
     },
   };

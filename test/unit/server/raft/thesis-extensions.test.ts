@@ -130,6 +130,26 @@ describe('thesis 4: membership', () => {
     });
   });
 
+  it('4.2.1: a learner that responds is not promoted while it lags by more than an election timeout', () => {
+    const cluster = new RaftCluster(['a', 'b', '+c'], { limits: { appendBytesMax: 1 } });
+    cluster.elect('a');
+    const { raft } = cluster.get('a');
+    const deliverAllButLearnerAppends = () => {
+      while (cluster.deliver(({ type, to }) => to !== 'c' || type === 'heartbeat') > 0);
+    };
+    for (const value of ['x', 'y', 'z']) propose(cluster, 'a', value);
+    deliverAllButLearnerAppends();
+    const learner = raft.configuration.learners[0]!.id;
+    expect(raft.hasCaughtUp(learner)).toBe(true);
+    for (let i = 0; i < 2.5 * ELECTION_TICKS; i++) {
+      cluster.tick('a');
+      deliverAllButLearnerAppends();
+    }
+    expect(raft.hasCaughtUp(learner)).toBe(false);
+    cluster.settle();
+    expect(raft.hasCaughtUp(learner)).toBe(true);
+  });
+
   it('4.2.2: a leader that removes itself leads until the change commits, without counting itself toward quorum', () => {
     const cluster = createClusterWithLeader(['a', 'b', 'c']);
     cluster.act('a', ({ raft }) => raft.proposeConfiguration(createConfiguration(['b', 'c'])));

@@ -5,19 +5,19 @@
 import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { encodeHello } from '../../../../src/common/codec/peer-messages.js';
+import { asSessionId } from '../../../../src/common/model/id-types.js';
 import type { PeerMessage } from '../../../../src/common/model/peer-messages.js';
 import {
   PEER_BULK_QUEUE_BYTES_MAX,
   PEER_CHUNK_BYTES,
   PEER_FRAME_BYTES_MAX,
   PEER_WINDOW_BYTES,
+  PEER_WINDOW_BYTES_MIN,
   PEER_WINDOW_UPDATE_BYTES,
 } from '../../../../src/server/transport/limits.js';
 import {
   LinkReader,
   type LinkReaderHandler,
-  LinkWriter,
-  SendQueue,
 } from '../../../../src/server/transport/link/connection.js';
 import {
   type CloseReason,
@@ -29,6 +29,7 @@ import {
   FrameReader,
   PREFACE,
 } from '../../../../src/server/transport/link/frame.js';
+import { LinkWriter, SendQueue } from '../../../../src/server/transport/link/link-writer.js';
 import { encodePayloads } from '../../../../src/server/transport/transport.js';
 import { forward, heartbeat, memberId } from '../../../support/contract/transport.js';
 import { collectGarbage } from '../../../support/runner/garbage-collection.js';
@@ -270,6 +271,18 @@ describe('per-peer send queue', () => {
     expect(queue.hasUrgent || queue.hasBulk).toBe(false);
   });
 
+  it.for([
+    { sessions: 100, priority: 'urgent' },
+    { sessions: 1_000, priority: 'bulk' },
+  ])('a report of $sessions sessions is $priority', ({ sessions, priority }) => {
+    const touched = Array.from({ length: sessions }, (_, i) => ({
+      session: asSessionId(i + 1),
+      epoch: 1,
+    }));
+    const report: PeerMessage = { type: 'sessionReport', number: 1, touched, closed: [] };
+    expect(encodePayloads([report])).toMatchObject([{ priority }]);
+  });
+
   it('the send queue splits large messages and batches small ones, preserving their order', async () => {
     await fc.assert(
       fc.property(fc.array(fc.nat(100_000), { minLength: 1, maxLength: 12 }), (sizes) => {
@@ -315,6 +328,26 @@ describe('peer link writer', () => {
       Array.from({ length: 20 }, (_, i) => i + 1),
     );
   });
+
+  it.for([
+    { bytesPerSecond: 50_000, windowBytes: PEER_WINDOW_BYTES_MIN },
+    { bytesPerSecond: 1_000_000, windowBytes: PEER_WINDOW_BYTES },
+  ])(
+    'at $bytesPerSecond bytes per second, the window is $windowBytes bytes',
+    ({ bytesPerSecond, windowBytes }) => {
+      let nowMs = 0;
+      let ackedBytes = 0;
+      const sink = new SlowSink();
+      const linkWriter = new LinkWriter(sink, () => nowMs);
+      linkWriter.send(encodePayloads([forward(1, 3_000_000)]));
+      for (; nowMs < 2_000; nowMs += 50) {
+        ackedBytes += bytesPerSecond / 20;
+        linkWriter.onAck(ackedBytes);
+      }
+      expect(sink.bytes - ackedBytes).toBeGreaterThanOrEqual(windowBytes);
+      expect(sink.bytes - ackedBytes).toBeLessThan(windowBytes + PEER_CHUNK_BYTES + 16);
+    },
+  );
 
   it('the link writer sends a heartbeat between the chunks of one large message', () => {
     const sink = new SlowSink();
