@@ -7,9 +7,10 @@ import { test } from 'vitest';
 import { describeMissingLinkSupport, LINKS, ShapedNetwork } from '../../support/network/links.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { cli } from './cli.js';
+import { catchingUpMember, farLeader, joiningMember } from './members.js';
 import type { Scenario } from './scenario.js';
 
-const SCENARIOS: readonly Scenario[] = [cli];
+const SCENARIOS: readonly Scenario[] = [catchingUpMember, joiningMember, farLeader, cli];
 
 const skipReason = describeMissingLinkSupport();
 

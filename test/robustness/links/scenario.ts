@@ -74,6 +74,17 @@ export function getFromMember(
   return network.exec(side, ...curl).catch(() => undefined);
 }
 
+export async function readMetric(
+  network: ShapedNetwork,
+  member: Member,
+  name: string,
+): Promise<number> {
+  const metrics = await getFromMember(network, member, '/metrics');
+  const line = metrics?.split('\n').find((it) => it.startsWith(`rollcall_${name} `));
+  if (line === undefined) throw new Error(`${member.name} has no metric ${name}`);
+  return Number(line.split(' ').at(-1));
+}
+
 /** Runs `rollcall` on a machine, and returns its output. Rejects if it fails. */
 export function runCli(
   network: ShapedNetwork,
