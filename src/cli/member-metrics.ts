@@ -4,17 +4,17 @@ import { findTls } from '../client/find-endpoints.js';
 import { fetchDirectly } from '../common/security/direct-fetch.js';
 
 /**
- * Fetches a member's Prometheus metrics as text. Rejects if access is denied or the request times
- * out.
+ * Fetches a member's Prometheus metrics as text. Rejects if access is denied or the member sends
+ * nothing for `idleTimeoutMs`.
  */
-export async function readMetrics(httpAddress: string, timeoutMs: number): Promise<string> {
+export async function readMetrics(httpAddress: string, idleTimeoutMs: number): Promise<string> {
   // Import lazily: this module loads the whole protocol stack, which printing help does not need.
   const { TokenGuard, tokenHeaders, createTokenSource } = await import('../client/core/token.js');
   const tls = findTls();
   const token = new TokenGuard(createTokenSource(undefined), { isEncrypted: tls !== undefined });
   const url = `${tls === undefined ? 'http' : 'https'}://${httpAddress}/metrics`;
   const response = await fetchDirectly(url, {
-    signal: AbortSignal.timeout(timeoutMs),
+    idleTimeoutMs,
     headers: tokenHeaders(token.getTokenFor(httpAddress)),
     secureContext: tls && loadSecureContext(tls),
   });

@@ -19,8 +19,11 @@ import { isDataFormat, parseEndpoints, parseName } from '../option-parsers.js';
 import { type Column, note, printable, printObject, printTable, printText } from '../output.js';
 
 const POLL_MS = 200;
-/** How long `add` waits for the result of the first connection attempt. */
-const FIRST_IMPORT_MS = 20_000;
+/**
+ * How long `add` waits for imports that report no error. A link that fails reports one within
+ * seconds, and the largest takes minutes over a slow network.
+ */
+const FIRST_IMPORT_MS = 600_000;
 
 type AddFlags = Flags & { readonly from: readonly string[]; readonly services: readonly string[] };
 

@@ -16,7 +16,7 @@ import type { ConsulPort, ConsulServiceData } from '../../../protocols/consul-co
 import { readBodyUpTo } from './source-interface.js';
 import { readSourceToken } from './source-token.js';
 
-/** Timeout of a non-blocking request. */
+/** A non-blocking request fails if Consul sends nothing for this long. */
 const REQUEST_TIMEOUT_MS = 20_000;
 const STATUS_HINTS: Readonly<Record<number, string>> = {
   400: '; if it requires TLS, set CONSUL_HTTP_SSL=true',
@@ -93,23 +93,22 @@ export class ConsulClient implements Disposable {
   }
 
   /** Without a leader Consul returns an error, which is preferable to possibly stale data. */
-  async get<Body>(path: string, signal: AbortSignal, timeoutMs = REQUEST_TIMEOUT_MS) {
+  async get<Body>(path: string, signal: AbortSignal, idleTimeoutMs = REQUEST_TIMEOUT_MS) {
     const login = this.#env.CONSUL_HTTP_AUTH;
     const basic =
       login && Buffer.from(login.includes(':') ? login : `${login}:`).toString('base64');
-    const timeout = AbortSignal.timeout(timeoutMs);
     const response = await fetchDirectly(`${this.#origin}${path}`, {
       agent: this.#agent,
-      signal: AbortSignal.any([signal, timeout]),
+      signal,
+      idleTimeoutMs,
       headers: {
         ...(this.#token && { 'x-consul-token': this.#token }),
         ...(basic && { authorization: `Basic ${basic}` }),
       },
     }).catch((error: Error) => {
-      throw new Error(`no response: ${timeout.aborted ? 'timed out' : error.message.trim()}`);
+      throw new Error(`no response: ${error.message.trim()}`);
     });
     const text = await readBodyUpTo(response, CONSUL_RESPONSE_CHARACTERS_MAX);
-    timeout.throwIfAborted();
     if (text.length >= CONSUL_RESPONSE_CHARACTERS_MAX)
       throw new Error('its response exceeds the size limit');
     if (!response.ok) throw new ConsulStatusError(response.status, text);

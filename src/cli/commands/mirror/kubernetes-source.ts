@@ -11,7 +11,7 @@ import {
   KUBERNETES_LIST_CHARACTERS_MAX,
   KUBERNETES_PAGES_MAX,
 } from '../../../common/model/client-limits.js';
-import { fetchDirectly } from '../../../common/security/direct-fetch.js';
+import { type DirectRequest, fetchDirectly } from '../../../common/security/direct-fetch.js';
 import { loadServiceAccountCredentials } from '../../../common/security/kubernetes-service-account.js';
 import { EXPORT_LINE_BYTES_MAX } from '../../limits.js';
 import {
@@ -30,6 +30,7 @@ import {
 
 const NO_SERVICE_ACCOUNT_HINT =
   'run this in a pod that has a service account, or use the address of a local kubectl proxy';
+/** A list fails if the API server sends nothing for this long. */
 const REQUEST_TIMEOUT_MS = 20_000;
 /** A dead connection is detected after at most this timeout plus `WATCH_MARGIN_MS`. */
 const WATCH_TIMEOUT_S = 25;
@@ -132,7 +133,7 @@ export class KubernetesSource implements MirrorSource {
     for (let pages = 0; pages < KUBERNETES_PAGES_MAX && charactersLeft > 0; pages++) {
       const query = `limit=${PAGE_SIZE}&continue=${encodeURIComponent(continueToken)}`;
       const text = await readBodyUpTo(
-        await this.#request(resource, query, signal, REQUEST_TIMEOUT_MS),
+        await this.#request(resource, query, { signal, idleTimeoutMs: REQUEST_TIMEOUT_MS }),
         charactersLeft,
       );
       charactersLeft -= text.length;
@@ -147,12 +148,10 @@ export class KubernetesSource implements MirrorSource {
 
   async *#watch(version: string, signal: AbortSignal): AsyncGenerator<SliceEvent> {
     const query = `watch=1&timeoutSeconds=${WATCH_TIMEOUT_S}&resourceVersion=${version}`;
-    const response = await this.#request(
-      'endpointslices',
-      query,
-      signal,
-      WATCH_TIMEOUT_S * 1000 + WATCH_MARGIN_MS,
-    );
+    const timeout = AbortSignal.timeout(WATCH_TIMEOUT_S * 1000 + WATCH_MARGIN_MS);
+    const response = await this.#request('endpointslices', query, {
+      signal: AbortSignal.any([signal, timeout]),
+    });
     let partialLine = '';
     let charactersLeft = KUBERNETES_LIST_CHARACTERS_MAX;
     for await (const text of readUntilError(response)) {
@@ -168,16 +167,10 @@ export class KubernetesSource implements MirrorSource {
     }
   }
 
-  async #request(
-    resource: Resource,
-    query: string,
-    signal: AbortSignal,
-    timeoutMs: number,
-  ): Promise<Response> {
-    const requestSignal = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+  async #request(resource: Resource, query: string, options: DirectRequest): Promise<Response> {
     const namespacePath = this.#namespace === '' ? '' : `namespaces/${this.#namespace}/`;
     const path = `${API_PATHS[resource]}/${namespacePath}${resource}?${query}`;
-    const response = await this.#fetch(path, requestSignal);
+    const response = await this.#fetch(path, options);
     if (response.ok) return response;
     const reason = extractErrorMessage(await readBodyUpTo(response, ERROR_BODY_CHARACTERS_MAX));
     if (response.status === 403)
@@ -187,12 +180,12 @@ export class KubernetesSource implements MirrorSource {
     throw new Error(`it responded with status ${response.status}: ${reason}`);
   }
 
-  async #fetch(path: string, signal: AbortSignal): Promise<Response> {
+  async #fetch(path: string, options: DirectRequest): Promise<Response> {
     const hostAndPath = `${this.#endpoint}${path}`;
     if (this.#serviceAccountDir === undefined)
-      return fetchDirectly(`http://${hostAndPath}`, { signal });
+      return fetchDirectly(`http://${hostAndPath}`, options);
     return fetchDirectly(`https://${hostAndPath}`, {
-      signal,
+      ...options,
       ...(await loadServiceAccountCredentials(this.#serviceAccountDir, NO_SERVICE_ACCOUNT_HINT)),
     });
   }
