@@ -1,16 +1,25 @@
 /**
  * Runs each kind of operation over far, slow and lossy links, with default settings. No live
- * instance or lock may be lost, and nothing may be sent twice. `-t 'CLI over 150 ms'` selects
+ * instance or lock may be lost, and nothing may be sent twice. `-t 'a backup over 150 ms'` selects
  * one row.
  */
 import { test } from 'vitest';
 import { describeMissingLinkSupport, LINKS, ShapedNetwork } from '../../support/network/links.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
-import { cli } from './cli.js';
+import { backup, largeCatalog, largeValues } from './cli.js';
 import { catchingUpMember, farLeader, joiningMember } from './members.js';
+import { region } from './region.js';
 import type { Scenario } from './scenario.js';
 
-const SCENARIOS: readonly Scenario[] = [catchingUpMember, joiningMember, farLeader, cli];
+const SCENARIOS: readonly Scenario[] = [
+  catchingUpMember,
+  joiningMember,
+  farLeader,
+  region,
+  backup,
+  largeValues,
+  largeCatalog,
+];
 
 const skipReason = describeMissingLinkSupport();
 

@@ -1,3 +1,7 @@
+/**
+ * The sending side of a peer connection: two priorities and flow control, so that heartbeats wait
+ * behind little bulk data, however slow the link is.
+ */
 import { Fifo } from '../../../common/lib/collections/queue.js';
 import {
   PEER_BULK_QUEUE_BYTES_MAX,
