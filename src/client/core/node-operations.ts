@@ -117,11 +117,14 @@ export class TreeCalls implements api.Tree {
   async put(path: string, data: api.Bytes, options: api.CallOptions = {}): Promise<api.SetResult> {
     checkOptions('put', options);
     const nextCallOptions = this.#shareDeadline(options);
+    const kind = this.#connection.sessionManager.config.isLazy ? 'persistent' : 'ephemeral';
+    const buildPlan = () => planSet(this.#root.toFullPath(path), data, undefined, kind);
     for (;;) {
-      const setResult = await this.set(path, data, nextCallOptions()).catch(
+      const setResult = await this.#call('put', buildPlan, nextCallOptions()).catch(
         ignoreErrorCodes('NO_NODE'),
       );
       if (setResult !== undefined) return setResult;
+      // Before cluster version 15, a set creates nothing.
       const createOptions = { ...nextCallOptions(), parents: true };
       const createResult = await this.create(path, data, createOptions).catch(
         ignoreErrorCodes('NODE_EXISTS'),
@@ -295,8 +298,9 @@ function planSet(
   path: string,
   data: api.Bytes | null,
   version: number | undefined,
+  createAs?: 'persistent' | 'ephemeral',
 ): OperationPlan<api.SetResult> {
-  const set = { path, ...toDataFields(data), version };
+  const set = { path, ...toDataFields(data), version, createAs: createAs && toKindEnum(createAs) };
   const isValidVersion = version === undefined || (Number.isSafeInteger(version) && version >= 0);
   const isValidated = isValidVersion && isWellFormedString(path);
   return planWrite({ set }, parseSetResponse, isValidated);

@@ -23,13 +23,18 @@ const OVERRIDE_KINDS: ReadonlySet<CommandKind> = new Set(['setOverride', 'undrai
 /** Returns a valid encoded body without the fields that the cluster version does not have. */
 export function downgradeBody(kind: CommandKind, body: Uint8Array, version: number): Uint8Array {
   if (version >= DELEGATOR_VERSION) return body;
-  const version14Body = kind === 'openSession' ? toVersion14(body) : body;
+  const version14Body = toVersion14(kind, body);
   return version >= RECHECK_VERSION ? version14Body : toVersion13(kind, version14Body);
 }
 
-/** Removes the delegator of a new session, which then has the one that its label encodes. */
-function toVersion14(body: Uint8Array): Uint8Array {
-  const decoded = decodeBody('openSession', new ByteReader(body));
+/**
+ * Removes a set's `createAs`, and the delegator of a new session, which then has the one that its
+ * label encodes.
+ */
+function toVersion14(kind: CommandKind, body: Uint8Array): Uint8Array {
+  if (kind !== 'openSession' && kind !== 'set') return body;
+  const decoded = decodeBody(kind, new ByteReader(body));
+  if ('createAs' in decoded) return encodeBody({ ...decoded, createAs: undefined });
   return 'delegator' in decoded ? encodeBody({ ...decoded, delegator: undefined }) : body;
 }
 

@@ -9,18 +9,20 @@
  */
 import { assert } from '../lib/assert.js';
 import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../model/cluster-version.js';
-import type {
-  AdvanceCounters,
-  Command,
-  CommandBody,
-  CommandKind,
-  Create,
-  Envelope,
-  Guard,
-  OpenSession,
-  Origin,
-  Transact,
-  TransactOperation,
+import {
+  type AdvanceCounters,
+  ANY_VERSION,
+  type Command,
+  type CommandBody,
+  type CommandKind,
+  type Create,
+  type Envelope,
+  type Guard,
+  type OpenSession,
+  type Origin,
+  type SetData,
+  type Transact,
+  type TransactOperation,
 } from '../model/command.js';
 import type { RollcallError } from '../model/errors.js';
 import { asMemberId, asSessionId, type MemberId } from '../model/id-types.js';
@@ -43,7 +45,14 @@ import {
   validateVersion,
 } from './command-field-codecs.js';
 import { COMMAND_KINDS, readFields, validateFields, writeFields } from './command-schemas.js';
-import { readOperation, readTransact, writeOperation, writeTransact } from './node-operations.js';
+import {
+  readOperation,
+  readSetCommand,
+  readTransact,
+  writeOperation,
+  writeSetCommand,
+  writeTransact,
+} from './node-operations.js';
 import { formatTooLarge, toValidationError } from './validation-error.js';
 
 /**
@@ -266,9 +275,10 @@ export function encodeBody(body: CommandBody): Uint8Array {
 function writeBody(body: CommandBody, writer: ByteWriter): void {
   switch (body.kind) {
     case 'create':
-    case 'set':
     case 'delete':
       return writeOperation(body, writer);
+    case 'set':
+      return writeSetCommand(body, writer);
     case 'transact':
       return writeTransact(body, writer);
     case 'openSession':
@@ -285,9 +295,10 @@ function writeBody(body: CommandBody, writer: ByteWriter): void {
 export function decodeBody(kind: CommandKind, reader: ByteReader): CommandBody {
   switch (kind) {
     case 'create':
-    case 'set':
     case 'delete':
       return readOperation(kind, reader);
+    case 'set':
+      return readSetCommand(reader);
     case 'transact':
       return readTransact(reader);
     case 'openSession':
@@ -310,7 +321,7 @@ function findBodyError(body: CommandBody): string | undefined {
     case 'create':
       return validateCreate(body);
     case 'set':
-      return validatePath(body.path) ?? validateVersion(body.version) ?? validateData(body.data);
+      return validateSet(body);
     case 'delete':
       return validatePath(body.path) ?? validateVersion(body.version);
     case 'transact':
@@ -321,6 +332,13 @@ function findBodyError(body: CommandBody): string | undefined {
     default:
       return validateFields(body);
   }
+}
+
+function validateSet({ path, data, version, createAs }: SetData): string | undefined {
+  const validationError = validatePath(path) ?? validateVersion(version) ?? validateData(data);
+  if (validationError !== undefined || createAs === undefined) return validationError;
+  if (version !== ANY_VERSION) return 'a set with a version cannot create its node';
+  return createAs === 'ttl' ? 'a set cannot create a TTL node: use create' : undefined;
 }
 
 function validateCreate(body: Create): string | undefined {

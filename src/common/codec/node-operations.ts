@@ -7,6 +7,7 @@ import { assert, unreachable } from '../lib/assert.js';
 import type {
   Create,
   Guard,
+  SetData,
   Transact,
   TransactOperation,
   TreeOperation,
@@ -87,6 +88,17 @@ export function writeOperation(body: TransactOperation, writer: ByteWriter): voi
     default:
       unreachable(body);
   }
+}
+
+/** Writes a set outside a transaction, which may end with the kind of the node to create. */
+export function writeSetCommand(body: SetData, writer: ByteWriter): void {
+  writeOperation(body, writer);
+  if (body.createAs !== undefined) writer.u8(NODE_KINDS.indexOf(body.createAs));
+}
+
+export function readSetCommand(reader: ByteReader): SetData {
+  const body = readOperation('set', reader) as SetData;
+  return reader.remaining === 0 ? body : { ...body, createAs: readNodeKind(reader) };
 }
 
 function writeCreate(body: Create, writer: ByteWriter): void {

@@ -162,7 +162,7 @@ export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> 
     AclEntry: '{"fields":{"scheme":{"type":"string","id":1},"id":{"type":"string","id":2},"permissions":{"type":"uint32","id":3}}}',
     CreateRequest: '{"fields":{"path":{"type":"string","id":1},"data":{"type":"bytes","id":2},"kind":{"type":"NodeKind","id":3},"sequential":{"type":"bool","id":4},"ttlMs":{"type":"uint64","id":5},"acl":{"rule":"repeated","type":"AclEntry","id":6},"nullData":{"type":"bool","id":7}}}',
     CreateResponse: '{"fields":{"path":{"type":"string","id":1},"stat":{"type":"Stat","id":2},"revision":{"type":"uint64","id":3}}}',
-    SetRequest: '{"oneofs":{"versionSet":{"oneof":["version"]}},"fields":{"path":{"type":"string","id":1},"data":{"type":"bytes","id":2},"version":{"type":"uint32","id":3},"nullData":{"type":"bool","id":4}}}',
+    SetRequest: '{"oneofs":{"versionSet":{"oneof":["version"]}},"fields":{"path":{"type":"string","id":1},"data":{"type":"bytes","id":2},"version":{"type":"uint32","id":3},"nullData":{"type":"bool","id":4},"createAs":{"type":"NodeKind","id":5}}}',
     SetResponse: '{"fields":{"stat":{"type":"Stat","id":1},"revision":{"type":"uint64","id":2},"drainWaitMs":{"type":"uint32","id":3}}}',
     DeleteRequest: '{"oneofs":{"versionSet":{"oneof":["version"]}},"fields":{"path":{"type":"string","id":1},"version":{"type":"uint32","id":2},"recursive":{"type":"bool","id":3},"actor":{"type":"string","id":4},"reason":{"type":"string","id":5}}}',
     DeleteResponse: '{"fields":{"revision":{"type":"uint64","id":1},"nodes":{"type":"uint32","id":2}}}',

@@ -148,6 +148,12 @@ export interface SetRequest {
   readonly version: number | undefined;
   /** If true, stores null data and ignores `data`. */
   readonly nullData: boolean;
+  /**
+   * If set, a missing node is created as this kind, and its missing ancestors as persistent nodes,
+   * all at one revision. Not allowed in a transaction, with `version`, or for a TTL node. Cluster
+   * versions before 15 ignore it.
+   */
+  readonly createAs: number;
   /** Name of the oneof field that is set. */
   readonly versionSet?: 'version';
 }

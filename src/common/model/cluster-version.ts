@@ -30,7 +30,8 @@ const VERSION_FEATURES: readonly string[] = [
     'a drain or undrain can be conditional, and a departure names its host; ' +
     'a former primary stays superseded without a record; ' +
     'an undrained instance waits for a new result of its checks',
-  'an agent keeps the Consul registration of an expired JWT while any of its groups may register it',
+  'a put creates a node and its parents in one write; ' +
+    'an agent keeps the Consul registration of an expired JWT while any of its groups may register it',
 ];
 
 /** The cluster version from which the role of a service covers its groups and its Consul locks. */

@@ -38,6 +38,8 @@ export interface SetData {
   readonly data: Uint8Array;
   /** Expected version or ANY_VERSION. */
   readonly version: number;
+  /** If set, a missing node is created as this kind, with its ancestors. Not in a transaction. */
+  readonly createAs?: NodeKind | undefined;
 }
 
 export interface Delete {

@@ -128,9 +128,14 @@ function toCreateCommand(message: wire.CreateRequest): Create | RollcallError {
   return { kind: 'create', path, data, nodeKind, sequential, ttlMs, acl: toAcl(message.acl) };
 }
 
-function toSetCommand(message: wire.SetRequest): SetData {
-  const { path, version } = message;
-  return { kind: 'set', path, data: getNodeData(message), version: version ?? ANY_VERSION };
+function toSetCommand(message: wire.SetRequest): SetData | RollcallError {
+  const { path } = message;
+  const version = message.version ?? ANY_VERSION;
+  const data = getNodeData(message);
+  if (!message.createAs) return { kind: 'set', path, data, version };
+  const createAs = fromKindEnum(message.createAs);
+  if (createAs === undefined) return invalidArgument(`unknown kind of node ${message.createAs}`);
+  return { kind: 'set', path, data, version, createAs };
 }
 
 /**
@@ -173,7 +178,9 @@ function toTransactOperation(message: wire.Operation): TransactOperation | Rollc
     case 'create':
       return toCreateCommand(message.create!);
     case 'set':
-      return toSetCommand(message.set!);
+      return message.set!.createAs
+        ? invalidArgument('a set in a transaction cannot create its node: use create')
+        : toSetCommand(message.set!);
     case 'delete': {
       const body = toDeleteCommand(message.delete!);
       if (body instanceof RollcallError || body.kind === 'delete') return body;

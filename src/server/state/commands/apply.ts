@@ -54,10 +54,10 @@ import {
   applyDeleteTree,
   applyPurgeHistory,
   applyReap,
-  applySet,
   applySetAcl,
 } from './node-writes.js';
 import { applyPromote, applyResetPrimary } from './primary.js';
+import { applyPut, authorizePut } from './put.js';
 import { applySetQuota, applySetStorageCapacity, applySetStorageQuota } from './quota.js';
 import { applyRemoveRule, applySetRule } from './rbac-rules.js';
 import {
@@ -105,7 +105,7 @@ const COMMAND_HANDLERS: {
   readonly [Kind in CommandKind]: CommandHandler<Extract<CommandBody, { readonly kind: Kind }>>;
 } = {
   create: { authorize: authorizeWrite, apply: applyCreate },
-  set: { authorize: authorizeWrite, apply: applySet },
+  set: { authorize: authorizePut, apply: applyPut },
   delete: { authorize: authorizeWrite, apply: applyDelete },
   transact: { authorize: authorizeTransaction, apply: applyTransact },
   deleteTree: { authorize: requireGrant('write', pathResource), apply: applyDeleteTree },

@@ -90,7 +90,7 @@ describe('a session whose member is partitioned before it can report to the lead
         'an undecodable command',
         (client) => {
           const body = Uint8Array.of(255);
-          client.submit({ type: 'write', id: 99, timeoutMs: 0, kind: 'set', seq: 2, body });
+          client.submit({ type: 'write', id: 99, timeoutMs: 0, kind: 'delete', seq: 2, body });
           return '99 INVALID_ARGUMENT';
         },
       ],

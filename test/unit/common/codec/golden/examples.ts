@@ -670,6 +670,7 @@ export const BODIES: Readonly<Record<string, CommandBody>> = {
   ...RECHECK_BODIES,
   ...OPERATOR_BODIES,
   ...DELEGATOR_BODIES,
+  'a set that creates its node': { ...set('/a/b', 'x'), createAs: 'ephemeral' },
   'the removal of a check': { kind: 'removeCheck', ...REGISTRATION, checkId: 'db' },
   'the result of a check': {
     kind: 'reportCheck',
