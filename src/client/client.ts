@@ -366,6 +366,10 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     return isSafeForTokens !== undefined && endpoints.all.every(isSafeForTokens);
   }
 
+  isLoading(): boolean {
+    return this.#context.connection.watches.isLoading;
+  }
+
   getUnconfirmedMs(): number {
     return this.#context.connection.watches.unconfirmedMs;
   }
@@ -433,6 +437,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
         getSubsetSeed: () => (this.#subsetSeed ??= this.#context.random.below(SUBSET_SEED_COUNT)),
         diskCache: this.#diskCache,
         getUnconfirmedMs: () => this.getUnconfirmedMs(),
+        isLoading: () => this.isLoading(),
         calls: this.#callStats,
         watch: (path, signal) => this.#watch(path, { ...watchOptions, scope: 'subtree', signal }),
         read: (name) =>
@@ -488,6 +493,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       log,
       watch,
       read: (nodePath: string) => this.get(nodePath),
+      isLoading: () => this.isLoading(),
       createTimeoutError: this.#createTimeoutError,
     };
     return new NodeValue(valueDeps, path, options);

@@ -49,11 +49,6 @@ export const LOAD_BALANCER_ATTEMPTS = 5;
 export const PING_INTERVAL_MS = 30_000;
 /** Maximum size of a message from a member. Snapshots and backups arrive in smaller chunks. */
 export const RECEIVE_BYTES_MAX = 16 * 1024 * 1024;
-/**
- * The first HTTP/2 flow control window of a stream. Most responses and snapshots fit, and a link of
- * 1 Mbit/s delivers it before a heartbeat is overdue.
- */
-export const INITIAL_WINDOW_BYTES = 256 * 1024;
 /** The time that a call waits for its response, unless the call or its client sets a timeout. */
 export const TIMEOUT_MS_DEFAULT = 5_000;
 /** Distinct conditions of which a client without a logger warns at a time. More would be a flood. */

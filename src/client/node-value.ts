@@ -30,6 +30,8 @@ export interface NodeValueDeps {
   watch(path: string, signal: AbortSignal | undefined): TreeWatch;
   /** Reads the node with a linearizable read. */
   read(path: string): Promise<TreeNode | undefined>;
+  /** Returns whether large data is arriving, which may include the value. */
+  isLoading(): boolean;
   /** Creates the error for a wait that timed out. */
   readonly createTimeoutError: (description: string) => RollcallError;
 }
@@ -120,7 +122,8 @@ export class NodeValue<T> implements api.Value<T> {
     const { timeoutMs = READY_TIMEOUT_MS_DEFAULT, signal } = options;
     checkTimeout(timeoutMs);
     checkSignal(signal);
-    const deadlineOptions = { time: this.#deps.time, timeoutMs, signal };
+    const isProgressing = (): boolean => options.timeoutMs === undefined && this.#deps.isLoading();
+    const deadlineOptions = { time: this.#deps.time, timeoutMs, isProgressing, signal };
     const isLoaded = ({ state, error }: api.ValueSnapshot<T>): boolean =>
       state !== 'PENDING' || error !== undefined;
     const snapshot = await withDeadline(deadlineOptions, (deadline) =>

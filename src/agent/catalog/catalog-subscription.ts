@@ -24,7 +24,7 @@ import { parentPath } from '../../common/model/path.js';
 import { CatalogCacheEntry } from '../../protocols/api/cache/cache-entries.js';
 import { createFaultHandler, type FaultHandler } from '../../protocols/api/fault-isolation.js';
 import type { AgentContext } from '../context.js';
-import { createClosedError, LOAD_TIMEOUT_MS, SharedView } from './shared-view.js';
+import { createClosedError, SharedView } from './shared-view.js';
 
 /**
  * A change is saved after this time for each instance of the catalog. The whole file is rewritten, so
@@ -67,7 +67,7 @@ export class CatalogSubscription extends SharedView<CatalogState> {
     { client, time, logger }: Pick<AgentContext, 'client' | 'time' | 'logger'>,
     region?: string,
   ) {
-    super(time, 'the list of all services', region);
+    super({ client, time }, 'the list of all services', region);
     this.#client = client;
     this.#onFault = createFaultHandler(logger);
   }
@@ -136,11 +136,6 @@ export class CatalogSubscription extends SharedView<CatalogState> {
     this.#resources = undefined;
     this.#cancelSave?.();
     this.#cancelSave = undefined;
-  }
-
-  protected override isReceiving(): boolean {
-    const hasPartialSnapshot = this.#resources?.watch.assembler.pendingNodes !== undefined;
-    return hasPartialSnapshot && this.#client.getUnconfirmedMs() < LOAD_TIMEOUT_MS;
   }
 
   protected override end(error: RollcallError): void {

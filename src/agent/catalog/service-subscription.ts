@@ -24,7 +24,7 @@ export class ServiceSubscription extends SharedView<ServiceState> {
     service: string,
     region?: string,
   ) {
-    super(time, `the service "${service}"`, region);
+    super({ client, time }, `the service "${service}"`, region);
     this.service = service;
     this.#client = client;
   }

@@ -3,10 +3,11 @@
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import { RollcallError } from '../../common/model/errors.js';
 import { VIEW_OVERHEAD_BYTES } from '../../protocols/api/limits.js';
+import type { AgentContext } from '../context.js';
 import type { PooledResource } from './pool.js';
 
-/** How long a new view without data waits for the cluster before its reads fail. */
-export const LOAD_TIMEOUT_MS = 3_000;
+/** How long a new view without data waits before its reads fail, unless data is arriving. */
+const LOAD_TIMEOUT_MS = 3_000;
 
 export abstract class SharedView<State extends object> implements PooledResource {
   readonly listeners = new Set<() => void>();
@@ -20,13 +21,19 @@ export abstract class SharedView<State extends object> implements PooledResource
   protected error: RollcallError | undefined;
   /** True if the subscription has ended. `restartIfEnded` starts another. */
   protected hasEnded = false;
+  readonly #client: AgentContext['client'];
   readonly #subject: string;
   #cancelTimer: Cancel | undefined;
   #hasTimedOut = false;
 
-  constructor(time: Time, subject: string, region: string | undefined) {
+  constructor(
+    { client, time }: Pick<AgentContext, 'client' | 'time'>,
+    subject: string,
+    region: string | undefined,
+  ) {
     this.region = region;
     this.time = time;
+    this.#client = client;
     this.#subject = region ? `${subject} in region ${region}` : subject;
   }
 
@@ -34,8 +41,6 @@ export abstract class SharedView<State extends object> implements PooledResource
   abstract get staleMs(): number | undefined;
   protected abstract subscribe(): void;
   protected abstract unsubscribe(): void;
-  /** Returns true while a large snapshot is arriving, which extends the wait for it. */
-  protected isReceiving?(): boolean;
 
   get lastState(): State | undefined {
     return this.state;
@@ -87,7 +92,7 @@ export abstract class SharedView<State extends object> implements PooledResource
 
   #startLoadTimer(): void {
     this.#cancelTimer = this.time.after(LOAD_TIMEOUT_MS, () => {
-      if (this.isReceiving?.()) return this.#startLoadTimer();
+      if (!this.isLoaded && this.#client.isLoading()) return this.#startLoadTimer();
       this.#hasTimedOut = true;
       this.notify();
     });

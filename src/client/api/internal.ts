@@ -69,6 +69,8 @@ export interface InternalClient extends Client {
   announceHost(options: AnnounceHostOptions): Promise<void>;
   /** Returns how long the watches have been without a confirmation from a leader. */
   getUnconfirmedMs(): number;
+  /** Returns whether large data is arriving, behind which a new watch may be waiting. */
+  isLoading(): boolean;
   /** Returns a lower bound on the age of the cluster epoch. A restore or recovery starts a new epoch. */
   getEpochAgeMs(): number;
   /** Why no member serves the client. It changes only while the client is in use. */

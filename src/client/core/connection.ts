@@ -137,7 +137,7 @@ export class Connection {
         if (this.#outbox.hasUnsent) onChanged();
         else this.#armTimer(this.#stream.activity.lastFrameAtMs);
       },
-      onSlowTransfer: () => this.#outbox.recordSlowTransfer(time.nowMs()),
+      onSlowTransfer: () => this.#onSlowTransfer(),
       onDrain: onChanged,
       onProtocolError: (error) => this.#onProtocolError(error),
       onAuthFailure: (error) => this.#onAuthFailure(error),
@@ -305,7 +305,7 @@ export class Connection {
     const outlivesClient = isResumable === true && graceMs === 0;
     while (this.#stream.canSend) {
       const operations = this.#takeNextOperations(nowMs);
-      const touch = sessionManager.takeTouch(nowMs, this.#outbox.inFlightCount > 0);
+      const touch = this.#takeTouch(nowMs);
       if (operations.length === 0 && touch === 0) return;
       const ackedSeq = sessionManager.isAttached ? this.#outbox.ackedSeq : 0;
       this.#stream.send({
@@ -318,6 +318,27 @@ export class Connection {
         ...(operations.some(({ watch }) => watch !== undefined) && { label: this.#options.label }),
       });
     }
+  }
+
+  /**
+   * Returns the number of the heartbeat that is due, or 0. While a large message could delay it or
+   * its acknowledgement, a copy takes another HTTP/2 stream.
+   */
+  #takeTouch(nowMs: number): number {
+    const { sessionManager } = this;
+    const touch = sessionManager.takeTouch(nowMs, this.#outbox.inFlightCount > 0);
+    const { id, timeoutMs } = sessionManager;
+    if (touch > 0 && this.#outbox.hasTransferredWithin(timeoutMs, nowMs))
+      this.#stream.sendTouchSeparately({ session: id!, touch }, timeoutMs);
+    return touch;
+  }
+
+  #onSlowTransfer(): void {
+    const nowMs = this.#time.nowMs();
+    this.#outbox.recordSlowTransfer(nowMs);
+    // Under backpressure, no flush sends a heartbeat.
+    const touch = this.#stream.canSend ? 0 : this.#takeTouch(nowMs);
+    if (touch > 0) this.#stream.send({ operations: [], touch });
   }
 
   /**
@@ -357,7 +378,7 @@ export class Connection {
     return messages.length === 0 ? callMessages : [...messages, ...callMessages];
   }
 
-  #onItem(item: wire.StreamItem): void {
+  #onItem(item: Partial<wire.StreamItem>): void {
     const { response, watch, touched, bookmark, live, stale, ended } = item;
     if (response !== undefined) this.#onResponse(response);
     else if (watch?.response !== undefined) this.watches.receive(watch.id, watch.response);
@@ -594,7 +615,7 @@ export class Connection {
     operationTimeoutError(
       operation,
       this.#stream.hasReceivedFrame ? undefined : this.#options.clientState.lastError,
-      this.#outbox.isDelayedByTransfer(operation, this.#time.nowMs()),
+      this.#outbox.hasTransferredWithin(operation.timeoutMs, this.#time.nowMs()),
     );
 
   #onTimer(wasProcessPaused: boolean, lateMs: number): void {

@@ -5,11 +5,17 @@
 
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import { startTimer } from '../../common/lib/time/timeout.js';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 
 export interface DeadlineOptions {
   readonly time: Time;
   /** Timeout in milliseconds. If undefined, only the signals end the wait. */
   readonly timeoutMs: number | undefined;
+  /**
+   * Called when the timeout ends. If it returns true the timeout starts again, up to the longest
+   * timeout of a request in all. A default timeout uses it, because no fixed time suits every link.
+   */
+  readonly isProgressing?: (() => boolean) | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Additional signal that ends the wait when the owning object, such as the client, is closed. */
   readonly closeSignal?: AbortSignal | undefined;
@@ -17,25 +23,27 @@ export interface DeadlineOptions {
 
 /**
  * Runs `wait` with a signal that aborts on timeout or cancellation. The timer keeps the process
- * alive until then. `restart` grants the whole timeout again.
+ * alive until then.
  */
 export async function withDeadline<T>(
-  { time, timeoutMs, signal, closeSignal }: DeadlineOptions,
-  wait: (deadlineSignal: AbortSignal, restart: () => void) => Promise<T>,
+  { time, timeoutMs, isProgressing, signal, closeSignal }: DeadlineOptions,
+  wait: (deadlineSignal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const controller = new AbortController();
   const signals = [signal, closeSignal].filter((source) => source !== undefined);
   const abort = (): void => controller.abort(signals.find(({ aborted }) => aborted)?.reason);
   let cancelTimer: Cancel | undefined;
-  const restart = (): void => {
-    cancelTimer?.();
-    if (timeoutMs !== undefined) cancelTimer = startTimer(time, timeoutMs, abort);
+  const startPeriod = (periodMs: number, totalMs: number): void => {
+    cancelTimer = startTimer(time, periodMs, () => {
+      if (totalMs >= REQUEST_TIMEOUT_MS_MAX || isProgressing?.() !== true) abort();
+      else startPeriod(periodMs, totalMs + periodMs);
+    });
   };
-  restart();
+  if (timeoutMs !== undefined) startPeriod(timeoutMs, timeoutMs);
   const listenerRemovers = signals.map((source) => onAbort(source, abort));
   if (signals.some(({ aborted }) => aborted)) abort();
   try {
-    return await wait(controller.signal, restart);
+    return await wait(controller.signal);
   } finally {
     cancelTimer?.();
     for (const removeListener of listenerRemovers) removeListener();

@@ -10,7 +10,6 @@ import { runOutsideContext } from '../../common/lib/async/async-context.js';
 import { realTimers, systemTime, TIMER_MS_MAX } from '../../common/lib/time/system-clock.js';
 import type { Method } from '../../common/rpc/message-types.js';
 import { ReceiveWindow } from '../../common/rpc/receive-window.js';
-import { INITIAL_WINDOW_BYTES } from '../limits.js';
 import { type CallStatus, CONNECTION_LOST, STATUS } from './call-status.js';
 import { type CallListener, GrpcCall } from './grpc-call.js';
 import { type DialListener, MemberDialer } from './member-dialer.js';
@@ -116,7 +115,7 @@ export class GrpcConnection {
     this.isConnected = true;
     this.#session = session;
     this.#socket = socket;
-    this.#window = new ReceiveWindow(session, INITIAL_WINDOW_BYTES);
+    this.#window = new ReceiveWindow(session);
     if (this.#calls.size > 0) session.ref();
     this.#releaseKeepAlive();
     this.#startPings(session);

@@ -10,7 +10,7 @@ import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import type { Cancel } from '../../common/lib/environment.js';
 import { parseHostPort } from '../../common/lib/net/address.js';
 import { realTimers, systemTime } from '../../common/lib/time/system-clock.js';
-import { INITIAL_WINDOW_BYTES, NEXT_ADDRESS_DELAY_MS, TCP_KEEPALIVE_MS } from '../limits.js';
+import { NEXT_ADDRESS_DELAY_MS, TCP_KEEPALIVE_MS } from '../limits.js';
 
 export interface DialListener {
   /** Called when a TCP handshake has completed. */
@@ -29,7 +29,6 @@ interface Attempt {
 const CLOSED_BY_SERVER =
   'the server closed the connection; check whether it expects TLS or another protocol';
 const SESSION_OPTIONS = {
-  settings: { initialWindowSize: INITIAL_WINDOW_BYTES },
   // The callers limit what they send. Node.js would reset new streams above 10 MB of unsent data.
   maxSessionMemory: Number.MAX_SAFE_INTEGER,
 };

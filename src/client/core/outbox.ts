@@ -313,9 +313,9 @@ export class Outbox {
     this.#transferAtMs = nowMs;
   }
 
-  /** Returns whether a slow transfer has made progress within the operation's timeout. */
-  isDelayedByTransfer({ timeoutMs }: Operation, nowMs: number): boolean {
-    return nowMs - this.#transferAtMs < timeoutMs;
+  /** Returns whether a slow transfer has made progress in the last `periodMs`. */
+  hasTransferredWithin(periodMs: number, nowMs: number): boolean {
+    return nowMs - this.#transferAtMs < periodMs;
   }
 
   /**
@@ -324,7 +324,7 @@ export class Outbox {
    */
   #extendDeadline(operation: Operation, nowMs: number): boolean {
     const { hasDefaultTimeout, isAwaited, startedAtMs, timeoutMs } = operation;
-    if (!hasDefaultTimeout || !isAwaited || !this.isDelayedByTransfer(operation, nowMs))
+    if (!hasDefaultTimeout || !isAwaited || !this.hasTransferredWithin(timeoutMs, nowMs))
       return false;
     if (nowMs + timeoutMs > startedAtMs + REQUEST_TIMEOUT_MS_MAX) return false;
     this.#deadlines.remove(operation);

@@ -8,6 +8,7 @@ import type { Random, Time } from '../../common/lib/environment.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import { QUIET_MS_MAX, SLOW_TRANSFER_MS } from '../../common/model/stream-liveness.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
+import { services } from '../../common/rpc/service-definitions.js';
 import type { Channel, ChannelStream } from './channel.js';
 import type { FailoverReason, MemberConnections } from './member-connections.js';
 import { type Expectation, SilenceDetector } from './silence-detector.js';
@@ -19,7 +20,7 @@ import { type Expectation, SilenceDetector } from './silence-detector.js';
 const RECOVERY_MS = 1_000;
 
 export interface SessionStreamListener {
-  onItem(item: wire.StreamItem): void;
+  onItem(item: Partial<wire.StreamItem>): void;
   /** Called after a frame that may have brought a deadline forward. */
   onFrameDone(): void;
   /** Called when a part of a message that is slow to cross the link has done so. */
@@ -167,6 +168,20 @@ export class SessionStream {
   }
 
   /**
+   * Sends a heartbeat in a call of its own, which no message on the stream can delay. A failure is
+   * ignored: an older member lacks that call, and a proxy may send it to another member.
+   */
+  sendTouchSeparately(request: wire.TouchRequest, timeoutMs: number): void {
+    const openStream = this.#openStream;
+    const onAcknowledged = (): void => {
+      if (openStream === this.#openStream) this.#listener.onItem({ touched: request.touch });
+    };
+    openStream?.channel
+      .callUnary(services.Sessions.Touch, request, { timeoutMs })
+      .then(onAcknowledged, () => undefined);
+  }
+
+  /**
    * Records what the client is waiting for, and requests a failover if it is overdue. Returns the
    * time at which to call it again.
    */
@@ -227,7 +242,9 @@ export class SessionStream {
   #onTransfer(openStream: OpenStream, ageMs: number): void {
     if (openStream !== this.#openStream) return;
     this.#links.recordTransfer(openStream.channel, ageMs);
-    if (ageMs >= SLOW_TRANSFER_MS) this.#listener.onSlowTransfer();
+    if (ageMs < SLOW_TRANSFER_MS) return;
+    this.activity.loadingAtMs = this.#time.nowMs();
+    this.#listener.onSlowTransfer();
   }
 
   /** `stale` is undefined if the member has a leader. */
@@ -285,6 +302,8 @@ export class StreamActivity {
   confirmedAtMs: number;
   /** Time at which the watches become stale, unless they are confirmed first. */
   staleAtMs: number;
+  /** When a slow transfer or a snapshot of several chunks last made progress. */
+  loadingAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(nowMs: number) {
     this.lastFrameAtMs = nowMs;

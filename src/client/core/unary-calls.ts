@@ -7,7 +7,6 @@
 import { backoffDelayMs } from '../../common/lib/backoff.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../common/model/errors.js';
-import { REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import { SLOW_TRANSFER_MS } from '../../common/model/stream-liveness.js';
 import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
 import type { Method, Outgoing } from '../../common/rpc/message-types.js';
@@ -97,21 +96,20 @@ export class UnaryCalls {
     const { time } = this.#options;
     const factor = 1 + Math.floor(bytes / BYTES_PER_TIMEOUT);
     const timeoutMs = givenMs ?? factor * TIMEOUT_MS_DEFAULT;
-    const startedAtMs = time.nowMs();
-    return withDeadline({ time, timeoutMs, signal }, async (limit, restart) => {
-      const deadline: CallDeadline = {
-        timeoutMs,
-        memberMsMax: factor * (call.memberMsMax ?? MEMBER_TIMEOUT_MS),
-        dueMs: startedAtMs + timeoutMs,
-        limit,
-        onSlowTransfer() {
-          const dueMs = time.nowMs() + timeoutMs;
-          if (givenMs !== undefined || dueMs > startedAtMs + REQUEST_TIMEOUT_MS_MAX) return;
-          deadline.dueMs = dueMs;
-          restart();
-        },
-      };
-      const retryingCall = new RetryingUnaryCall(this.#options, call, deadline);
+    const timing: CallTiming = {
+      timeoutMs,
+      memberMsMax: factor * (call.memberMsMax ?? MEMBER_TIMEOUT_MS),
+      dueMs: time.nowMs() + timeoutMs,
+      hasSlowTransfer: false,
+    };
+    const isProgressing = (): boolean => {
+      if (givenMs !== undefined || !timing.hasSlowTransfer) return false;
+      timing.dueMs = time.nowMs() + timeoutMs;
+      timing.hasSlowTransfer = false;
+      return true;
+    };
+    return withDeadline({ time, timeoutMs, isProgressing, signal }, async (limit) => {
+      const retryingCall = new RetryingUnaryCall(this.#options, call, timing, limit);
       try {
         return endpoint === undefined
           ? await retryingCall.sendWhenAdmitted()
@@ -153,21 +151,21 @@ export class UnaryCalls {
   }
 }
 
-interface CallDeadline {
+interface CallTiming {
   readonly timeoutMs: number;
   /** The timeout of the first attempt. */
   readonly memberMsMax: number;
   dueMs: number;
-  /** Aborts at the deadline or when the caller cancels. */
-  readonly limit: AbortSignal;
-  /** Restarts a default timeout, because no fixed time suits every response and link. */
-  onSlowTransfer(): void;
+  /** True if a slow transfer of the response has made progress since the timeout last started. */
+  hasSlowTransfer: boolean;
 }
 
 class RetryingUnaryCall<Request, Response> {
   readonly #options: UnaryOptions;
   readonly #call: UnaryCall<Request, Response>;
-  readonly #deadline: CallDeadline;
+  readonly #timing: CallTiming;
+  /** Aborts at the deadline or when the caller cancels. */
+  readonly #limit: AbortSignal;
   /** The outcome to report if the call fails now: `unknown` if it may have been applied. */
   outcome: 'not-applied' | 'unknown' = 'not-applied';
   hasEnded = false;
@@ -184,10 +182,16 @@ class RetryingUnaryCall<Request, Response> {
     applies: () => !this.hasEnded,
   };
 
-  constructor(options: UnaryOptions, call: UnaryCall<Request, Response>, deadline: CallDeadline) {
+  constructor(
+    options: UnaryOptions,
+    call: UnaryCall<Request, Response>,
+    timing: CallTiming,
+    limit: AbortSignal,
+  ) {
     this.#options = options;
     this.#call = call;
-    this.#deadline = deadline;
+    this.#timing = timing;
+    this.#limit = limit;
   }
 
   async sendToEndpoint(endpoint: string): Promise<UnaryResult<Response>> {
@@ -214,8 +218,8 @@ class RetryingUnaryCall<Request, Response> {
   async sendWhenAdmitted(): Promise<UnaryResult<Response>> {
     const { limiter } = this.#call;
     if (limiter === undefined) return this.#sendToAnyMember();
-    if (!(await limiter.acquire(this.#deadline.limit))) {
-      const text = `request timed out after ${this.#deadline.timeoutMs} ms behind this client's other calls: make fewer at once`;
+    if (!(await limiter.acquire(this.#limit))) {
+      const text = `request timed out after ${this.#timing.timeoutMs} ms behind this client's other calls: make fewer at once`;
       throw new RollcallError('TIMEOUT', text);
     }
     return this.#sendToAnyMember().finally(() => limiter.release());
@@ -235,7 +239,7 @@ class RetryingUnaryCall<Request, Response> {
       } catch (error) {
         if (isRollcallError(error) && !NO_RESPONSE_CODES.has(error.code))
           this.#lastRejection = error;
-        const isAbandonedWrite = this.#deadline.limit.aborted && this.outcome === 'unknown';
+        const isAbandonedWrite = this.#limit.aborted && this.outcome === 'unknown';
         if (this.#isDeadlineExceeded || isAbandonedWrite) {
           // The caller's deadline may have left this member very little time, so the timeout does
           // not prove that it is hung. Probe it instead of abandoning it.
@@ -254,8 +258,8 @@ class RetryingUnaryCall<Request, Response> {
           if (error.code === 'NO_QUORUM' && this.#call.kind === 'read')
             clientState.requestFailover(channel, this.#noQuorum);
           const backoffMs = backoffDelayMs(REQUEST_BACKOFF, failures, random);
-          await sleep(time, Math.max(error.retryAfterMs ?? 0, backoffMs), this.#deadline.limit);
-          if (this.#deadline.limit.aborted) throw error;
+          await sleep(time, Math.max(error.retryAfterMs ?? 0, backoffMs), this.#limit);
+          if (this.#limit.aborted) throw error;
         }
       }
     }
@@ -263,31 +267,30 @@ class RetryingUnaryCall<Request, Response> {
 
   async #sendOnChannel(channel: Channel, clusterEpoch?: string): Promise<UnaryResult<Response>> {
     const { method, request, kind } = this.#call;
-    const { memberMsMax } = this.#deadline;
-    const remainingMs = Math.max(1, this.#deadline.dueMs - this.#options.time.nowMs());
+    const { memberMsMax } = this.#timing;
+    const remainingMs = Math.max(1, this.#timing.dueMs - this.#options.time.nowMs());
     const timeoutMs =
       kind === 'once' ? remainingMs : Math.min(remainingMs, memberMsMax * 2 ** this.#timeoutCount);
     const previousOutcome = this.outcome;
     try {
       if (kind !== 'read') this.outcome = 'unknown';
-      const { limit: signal } = this.#deadline;
       const response = await channel.callUnary(method, request, {
         timeoutMs,
         isWrite: kind !== 'read',
-        signal,
+        signal: this.#limit,
         clusterEpoch,
         onTransfer: (ageMs) => {
           this.#options.clientState.recordTransfer(channel, ageMs);
-          if (ageMs >= SLOW_TRANSFER_MS) this.#deadline.onSlowTransfer();
+          this.#timing.hasSlowTransfer ||= ageMs >= SLOW_TRANSFER_MS;
         },
       });
       return { response, endpoint: channel.endpoint };
     } catch (error) {
       const mayBeApplied = kind !== 'read' && isRollcallError(error) && error.outcome === 'unknown';
       this.outcome = mayBeApplied ? 'unknown' : previousOutcome;
-      const isLate = this.#deadline.limit.aborted || isRollcallError(error, 'TIMEOUT');
+      const isLate = this.#limit.aborted || isRollcallError(error, 'TIMEOUT');
       if (isLate) this.#timeoutCount++;
-      const hasTimeLeft = timeoutMs < remainingMs && !this.#deadline.limit.aborted;
+      const hasTimeLeft = timeoutMs < remainingMs && !this.#limit.aborted;
       if (!isLate || hasTimeLeft || !channel.isConnected) throw this.#withCallOutcome(error);
       this.#isDeadlineExceeded = true;
       throw this.#createTimeoutError();
@@ -295,7 +298,7 @@ class RetryingUnaryCall<Request, Response> {
   }
 
   #createTimeoutError(): RollcallError {
-    const text = `request timed out after ${this.#deadline.timeoutMs} ms`;
+    const text = `request timed out after ${this.#timing.timeoutMs} ms`;
     return new RollcallError('TIMEOUT', text, { outcome: this.outcome });
   }
 
@@ -314,18 +317,17 @@ class RetryingUnaryCall<Request, Response> {
   }
 
   #canRetry(error: unknown): error is RollcallError {
-    if (!isRollcallError(error) || this.#deadline.limit.aborted) return false;
+    if (!isRollcallError(error) || this.#limit.aborted) return false;
     const isSafe = this.#call.kind !== 'once' || error.outcome === 'not-applied';
     return isSafe && (error.retryable || FAILOVER_CODES.includes(error.code));
   }
 
   async #waitForPing(): Promise<void> {
-    const { limit: deadlineSignal } = this.#deadline;
     await new Promise<void>((resolve) => {
-      const removeListener = onAbort(deadlineSignal, () => resolve());
+      const removeListener = onAbort(this.#limit, () => resolve());
       void this.#options.clientState.ping().then(removeListener).then(resolve);
     });
-    if (deadlineSignal.aborted) throw this.#createTimeoutError();
+    if (this.#limit.aborted) throw this.#createTimeoutError();
   }
 
   /** Waits until a channel to a member of the verified cluster is available. */
@@ -337,9 +339,9 @@ class RetryingUnaryCall<Request, Response> {
       if (clientState.state.value === 'CLOSED') throw clientClosedError(this.outcome);
       if (failFast && clientState.haveAllEndpointsFailed)
         throw unreachableError(this.outcome, clientState.lastError);
-      if (typeof channel === 'number') await sleep(time, channel, this.#deadline.limit);
+      if (typeof channel === 'number') await sleep(time, channel, this.#limit);
       else await this.#waitForClusterCheck();
-      if (this.#deadline.limit.aborted) throw unreachableError(this.outcome, clientState.lastError);
+      if (this.#limit.aborted) throw unreachableError(this.outcome, clientState.lastError);
     }
   }
 
@@ -349,12 +351,11 @@ class RetryingUnaryCall<Request, Response> {
    */
   async #waitForClusterCheck(): Promise<void> {
     const { clientState } = this.#options;
-    const { limit: deadlineSignal } = this.#deadline;
     let listenerRemovers: (() => void)[] = [];
     await new Promise<void>((resolve, reject) => {
       listenerRemovers = [
         clientState.listen({ onAbandoned: () => resolve() }),
-        onAbort(deadlineSignal, () => resolve()),
+        onAbort(this.#limit, () => resolve()),
       ];
       clientState.onceClusterVerified((error) =>
         error === undefined ? resolve() : reject(this.#withCallOutcome(error)),

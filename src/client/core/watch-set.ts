@@ -9,6 +9,7 @@ import { backoffDelayMs } from '../../common/lib/backoff.js';
 import type { Cancel, Random, Time } from '../../common/lib/environment.js';
 import { realTimers } from '../../common/lib/time/system-clock.js';
 import type { RollcallError } from '../../common/model/errors.js';
+import { QUIET_MS_MAX } from '../../common/model/stream-liveness.js';
 import { fromErrorDetail } from '../../common/rpc/error-conversion.js';
 import { toFilterMessage } from '../../common/rpc/proto-conversions.js';
 import type { WatchDescription } from '../types.js';
@@ -152,6 +153,8 @@ export class WatchSet implements WatchConnection {
     const isConfirmed = response.bookmark !== undefined || response.live !== undefined;
     this.#recordRevision(getWatchRevision(response), isConfirmed);
     if (response.snapshot !== undefined) this.#recordEpochAge(response.snapshot.epochAgeMs);
+    const { activity, time } = this.#options;
+    if (response.snapshot?.complete === false) activity.loadingAtMs = time.nowMs();
     this.onResponse(id);
     const watch = this.#byRequestId.get(id);
     if (watch === undefined) return;
@@ -275,6 +278,11 @@ export class WatchSet implements WatchConnection {
   /** The time since the last leader confirmation, or since the first watch if there was none. */
   get unconfirmedMs(): number {
     return this.#options.time.nowMs() - this.#options.activity.confirmedAtMs;
+  }
+
+  /** True while large data is arriving, behind which a new watch may be waiting. */
+  get isLoading(): boolean {
+    return this.#options.time.nowMs() - this.#options.activity.loadingAtMs < QUIET_MS_MAX;
   }
 
   get isMemberUnconfirmed(): boolean {

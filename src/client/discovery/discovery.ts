@@ -42,6 +42,8 @@ export interface DiscoveryDeps extends ServiceCacheDeps {
   readonly getSubsetSeed: () => number;
   readonly calls: Pick<CallStatsReporter, 'track' | 'reportSoon'>;
   onClosed(discovery: api.Discovery): void;
+  /** Returns whether large data is arriving, which may include the first list. */
+  isLoading(): boolean;
   /** Creates the error for a wait that timed out. */
   readonly createTimeoutError: (description: string) => RollcallError;
 }
@@ -133,11 +135,15 @@ export class ServiceDiscovery implements api.Discovery {
     checkInteger('min', min);
     checkSignal(signal);
     const { time } = this.#deps;
-    const instanceSet = await withDeadline({ time, timeoutMs, signal }, (deadlineSignal) =>
-      this.#cache.snapshots.waitFor(
-        (instanceSet) => isReady(instanceSet, min) || isWaitFutile(instanceSet),
-        deadlineSignal,
-      ),
+    const isProgressing = (): boolean =>
+      options.timeoutMs === undefined && this.state === 'PENDING' && this.#deps.isLoading();
+    const instanceSet = await withDeadline(
+      { time, timeoutMs, isProgressing, signal },
+      (deadlineSignal) =>
+        this.#cache.snapshots.waitFor(
+          (instanceSet) => isReady(instanceSet, min) || isWaitFutile(instanceSet),
+          deadlineSignal,
+        ),
     );
     if (instanceSet !== undefined && isReady(instanceSet, min)) return this;
     throw this.#getNotReadyError(min, signal);

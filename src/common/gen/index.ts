@@ -258,6 +258,8 @@ export interface Messages {
   Suspect: catalog.Suspect;
   SuspectsRequest: catalog.SuspectsRequest;
   SuspectsResponse: catalog.SuspectsResponse;
+  TouchRequest: sessions.TouchRequest;
+  TouchResponse: sessions.TouchResponse;
   TrafficRequest: traffic.TrafficRequest;
   TrafficResponse: traffic.TrafficResponse;
   TrafficRow: traffic.TrafficRow;

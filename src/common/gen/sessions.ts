@@ -54,7 +54,21 @@ export type Sessions = {
    * before any response that reflects a newer revision.
    */
   readonly Stream: Method<StreamRequest, StreamResponse>;
+  /**
+   * Sends a touch of a session stream outside that stream, where no large message can delay it or
+   * its acknowledgement. It must use the stream's connection and credentials, or fails with
+   * NO_SESSION. The response is the acknowledgement.
+   */
+  readonly Touch: Method<TouchRequest, TouchResponse>;
 };
+
+export interface TouchRequest {
+  readonly session: number;
+  /** The number of the touch, as in `StreamRequest`. */
+  readonly touch: number;
+}
+
+export type TouchResponse = Readonly<Record<never, never>>;
 
 export interface OpenSessionRequest {
   /**

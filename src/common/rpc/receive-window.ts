@@ -17,19 +17,17 @@ type Session = Pick<Http2Session, 'destroyed' | 'settings' | 'setLocalWindowSize
 
 export class ReceiveWindow {
   readonly #session: Session;
-  #windowBytes: number;
+  #windowBytes = DEFAULT_WINDOW_BYTES;
   #periodStartMs = Number.NEGATIVE_INFINITY;
   #periodBytes = 0;
 
-  /** `windowBytes` is the initial window of the session's streams. */
-  constructor(session: Session, windowBytes: number) {
+  constructor(session: Session) {
     this.#session = session;
-    this.#windowBytes = windowBytes;
     // The window of the connection must not be the limit, or one stream could use all of it.
     if (!session.destroyed) session.setLocalWindowSize(2 * WINDOW_BYTES_MAX);
   }
 
-  /** Records received bytes. The window at least doubles in each step, so it takes only a few. */
+  /** Records received bytes. The window doubles in each step, so it takes only a few. */
   record(bytes: number, nowMs: number): void {
     if (nowMs - this.#periodStartMs > PERIOD_MS) {
       this.#periodStartMs = nowMs;

@@ -27,7 +27,7 @@ import {
 } from './operation.js';
 import { type ParsedRegistration, parseRegisterRequest } from './registration.js';
 
-export const SESSION_OPERATIONS: OperationsOf<wire.Services['Sessions'], 'Stream'> = {
+export const SESSION_OPERATIONS: OperationsOf<wire.Services['Sessions'], 'Stream' | 'Touch'> = {
   List: readOperation(
     'sessions',
     ({ after, limit }) => ({ type: 'sessions', after: asSessionId(after), limit }),

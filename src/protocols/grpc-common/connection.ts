@@ -20,7 +20,7 @@ import {
 import { quotaKey, type SharedBudget } from '../../common/admission/fair-share.js';
 import type { ConnectionFence } from '../../common/model/command.js';
 import { READ_BYTES_MIN, UNAUTHORIZED_CALLS_MAX } from '../../common/model/limits.js';
-import { DEFAULT_WINDOW_BYTES, ReceiveWindow } from '../../common/rpc/receive-window.js';
+import { ReceiveWindow } from '../../common/rpc/receive-window.js';
 import { isFromThisMachine } from '../client-listener.js';
 import { RequestScheduler } from '../request-scheduler.js';
 import { getSendBudget } from '../send-budget.js';
@@ -207,7 +207,7 @@ export class Connection implements CallConnection {
   /** Only an authorized client gets a larger window, because a queued call buffers that much. */
   onTransfer(bytes: number): void {
     if (!this.#isAuthorized) return;
-    this.#window ??= new ReceiveWindow(this.#session, DEFAULT_WINDOW_BYTES);
+    this.#window ??= new ReceiveWindow(this.#session);
     this.#window.record(bytes, this.options.time.nowMs());
   }
 

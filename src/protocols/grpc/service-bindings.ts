@@ -35,6 +35,7 @@ import {
 } from './registration-handlers.js';
 import { SessionStream } from './session-stream.js';
 import { getHeartbeatIntervalMs, startHeartbeats } from './stream-heartbeats.js';
+import { StreamTouches } from './stream-touches.js';
 import { subscribe } from './subscription.js';
 import { createAsyncHandler, unaryHandlers } from './unary-calls.js';
 import { watch } from './watch-encoder.js';
@@ -73,6 +74,7 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
   const sessions = {
     ...unaryHandlers(context, 'Sessions', SESSION_OPERATIONS),
     Stream: toStreamHandler(SessionStream.begin),
+    Touch: StreamTouches.handle,
   };
   const catalog = {
     ...unaryHandlers(context, 'Catalog', CATALOG_OPERATIONS),

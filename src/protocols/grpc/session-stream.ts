@@ -48,6 +48,7 @@ import { AttachedCall } from './attached-call.js';
 import { StreamFrames } from './fast-encoders.js';
 import { STALLED_STREAM_OPERATIONS_MAX } from './limits.js';
 import { SessionShares } from './session-shares.js';
+import { StreamTouches } from './stream-touches.js';
 import { tooManyCalls } from './unary-calls.js';
 import { encodeWatchResponses, frameWatchResponses, type WatchFormat } from './watch-encoder.js';
 
@@ -74,6 +75,7 @@ export class SessionStream extends AttachedCall {
   /** The group participants of the attached session. Undefined until one shares keys. */
   #shares: SessionShares | undefined;
   #attached: SessionAttached | undefined;
+  readonly #touches: StreamTouches;
   #operationsSinceRead = 0;
   #lastCompletedWrites = 0;
   /** If true, the leader is not notified when the client closes the stream. */
@@ -88,6 +90,7 @@ export class SessionStream extends AttachedCall {
     const sourceAddress = getPeerAddress(call);
     this.#sourceAddress = sourceAddress;
     this.#principal = getPrincipal(call);
+    this.#touches = new StreamTouches(call, this.attachment);
     this.#caller = {
       // Resolve the client's address lazily. It is needed only as a default session label or
       // instance address, which most sessions never use.
@@ -285,6 +288,7 @@ export class SessionStream extends AttachedCall {
       }
       default:
         if (delivery.type === 'sessionEnded') this.#setSession(undefined, 'local');
+        if (delivery.type === 'touched') this.#touches.onAcknowledged(delivery.number);
         return this.#frames.add(toStreamItem(delivery));
     }
   }
@@ -319,6 +323,7 @@ export class SessionStream extends AttachedCall {
   #recordAttach(delivery: SuccessDelivery | FailureDelivery): void {
     if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached') return;
     this.#setSession(delivery.outcome, 'local');
+    this.#touches.onAttached(delivery.outcome.session);
     const error = this.#acks.recordAttach(delivery.outcome.lastSeq);
     if (error !== undefined) this.fail(error);
   }
@@ -357,6 +362,7 @@ export class SessionStream extends AttachedCall {
     this.#setSession(undefined, reason);
     this.context.metrics.inFlight(-this.#pending.size);
     this.#pending.clear();
+    this.#touches.onDetached();
     return true;
   }
 }

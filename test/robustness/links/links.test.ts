@@ -6,12 +6,17 @@
 import { test } from 'vitest';
 import { describeMissingLinkSupport, LINKS, ShapedNetwork } from '../../support/network/links.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { agent } from './agent.js';
 import { backup, largeCatalog, largeValues } from './cli.js';
 import { catchingUpMember, farLeader, joiningMember } from './members.js';
 import { region } from './region.js';
 import type { Scenario } from './scenario.js';
+import { sdkReads, sdkWrites } from './sdk.js';
 
 const SCENARIOS: readonly Scenario[] = [
+  sdkWrites,
+  sdkReads,
+  agent,
   catchingUpMember,
   joiningMember,
   farLeader,

@@ -44,6 +44,7 @@ function setUp({ hasFile = true } = {}) {
   const client = {
     diskCache: { open: () => ({ load, markDirty, end: () => {} }) },
     getUnconfirmedMs: () => Number.POSITIVE_INFINITY,
+    isLoading: () => false,
     watch: () => ({ deliverTo, close: async () => {}, assembler }),
   };
   const view = new CatalogSubscription({ client, time, logger: NOOP_LOGGER } as never).start();
@@ -52,12 +53,12 @@ function setUp({ hasFile = true } = {}) {
   return { clock, view, send, count, markDirty, client, assembler };
 }
 
-test('reads wait for the rest of a snapshot only while a leader confirms the stream', async () => {
+test('reads wait for the rest of a snapshot only while data is arriving', async () => {
   const { clock, view, count, client } = setUp({ hasFile: false });
-  client.getUnconfirmedMs = () => 0;
+  client.isLoading = () => true;
   await clock.advance(10_000);
   expect(view.isReady).toBe(false);
-  client.getUnconfirmedMs = () => 5_000;
+  client.isLoading = () => false;
   await clock.advance(3_000);
   expect(view.isReady).toBe(true);
   expect(count).toThrow('cannot reach');

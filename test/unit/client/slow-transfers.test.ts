@@ -11,8 +11,8 @@ import { firstChoice } from '../../support/client/test-time.js';
 
 const STEP_MS = 200;
 
-async function setUpLink(timeoutMs?: number) {
-  const context = setUp({ timeoutMs });
+async function setUpLink(options = {}) {
+  const context = setUp({ timeoutMs: undefined, ...options });
   const { cluster, time, tree } = context;
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
   const member = cluster.member(A);
@@ -46,7 +46,7 @@ describe.each(['deliverPart', 'reportUpload'])('while %s shows progress', (metho
   });
 
   test('a call with a timeout fails on time, and its error names the cause', async () => {
-    const { tree, member, stream, transfer } = await setUpLink(5_000);
+    const { tree, member, stream, transfer } = await setUpLink({ timeoutMs: 5_000 });
     const failure = captureError(tree.set('/x', 'second'));
     await transfer(5_200, (ageMs) => stream[method](ageMs));
     expect(await failure).toMatchObject({
@@ -76,6 +76,22 @@ test.for([
     await time.advance(40);
     expect(cluster.activeMember.endpoint).toBe(B);
     expect((await read).data.toString()).toBe('first');
+  },
+);
+
+test.for([
+  { member: 'acknowledges', state: 'CONNECTED' },
+  { member: 'rejects', state: 'LOST' },
+])(
+  'a session whose member $member separate touches is $state after a long transfer',
+  async ({ state }) => {
+    const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
+    const { connection, member, transfer } = await setUpLink({ session });
+    // The stream gets no responses, but unary calls do.
+    Object.assign(member, { isHung: false, hasNoLeader: true });
+    if (state === 'CONNECTED') member.unaryHandlers.set(services.Sessions.Touch.path, () => ({}));
+    await transfer(30_000);
+    expect(connection.sessionManager.state.value).toBe(state);
   },
 );
 

@@ -136,3 +136,13 @@ test('the age of a cluster epoch grows from its first snapshot, also if that rep
   receive(5);
   expect(watches.epochAgeMs).toBe(5);
 });
+
+test('watches are loading from a chunk that is not the last, until none has followed for 3 s', async () => {
+  const { watches, time } = setUp();
+  watches.receive(1, { snapshot: { nodes: [], revision: 1, complete: true } });
+  expect(watches.isLoading).toBe(false);
+  watches.receive(1, { snapshot: { nodes: [], revision: 1, complete: false } });
+  expect(watches.isLoading).toBe(true);
+  await time.advance(3_000);
+  expect(watches.isLoading).toBe(false);
+});

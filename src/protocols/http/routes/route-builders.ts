@@ -201,7 +201,7 @@ function createRpcRoute<Rpc extends Method>(
         const params = mapParams({ ...body, ...queryParams, ...parsePathParams(c, request) }, deps);
         return fromJson(request, withActor(request, params, c, deps)) as RpcRequest<Rpc>;
       };
-      return sendJson(c, toJson(response, await execute(readMessage, c, deps)));
+      return sendJson(c, toJson<MessageName>(response, await execute(readMessage, c, deps)));
     },
   };
 }

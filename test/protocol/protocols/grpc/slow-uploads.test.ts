@@ -7,7 +7,8 @@ import { frameMessage, MessageReader } from '../../../../src/common/rpc/grpc-fra
 import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
 
-const { Stream } = services.Sessions;
+const { Stream, Touch } = services.Sessions;
+const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc' };
 
 let harness: Harness;
 beforeAll(async () => {
@@ -18,8 +19,7 @@ afterAll(() => harness.stop());
 function openStream() {
   const session = connect(`http://${harness.address}`);
   onTestFinished(() => session.destroy());
-  const headers = { ':method': 'POST', ':path': Stream.path, 'content-type': 'application/grpc' };
-  const stream = session.request(headers);
+  const stream = session.request({ ...HEADERS, ':path': Stream.path });
   const reader = new MessageReader(2 ** 22);
   const items = [];
   stream.on('data', (chunk) => {
@@ -74,6 +74,27 @@ test('a write whose caller waits for the upload is applied', async () => {
   const fields = { proposalTimeoutMs: 1_500, excludesUpload: true };
   const { response } = await createSlowly('/awaited', fields);
   expect(response.create.path).toBe('/awaited');
+});
+
+test('a touch in a call of its own keeps the session alive during an upload', async () => {
+  const { session: connection, send, getResponse } = openStream();
+  await send(encode({ id: 1, open: { secret: Buffer.alloc(16, 1), timeoutMs: 2_000 } }));
+  const { session } = (await getResponse(1)).open;
+  const frame = encode({ id: 2, seq: 1, create: { path: '/kept', data: Buffer.alloc(3_000) } });
+  await send(frame.subarray(0, 1_000));
+  for (let touch = 1; touch <= 5; touch++) {
+    const call = connection.request({ ...HEADERS, ':path': Touch.path });
+    call.end(frameMessage(Touch.requestSerialize({ session, touch }))).resume();
+    const statuses = [];
+    call.on('trailers', (trailers) => statuses.push(trailers['grpc-status']));
+    await harness.advanceUntil(() => call.closed);
+    expect(statuses).toEqual(['0']);
+    await harness.time.advance(1_000);
+  }
+  const otherConnection = await harness.call(Touch, { session, touch: 6 }).catch((error) => error);
+  expect(otherConnection.details).toContain('is not attached to a stream of this');
+  await send(frame.subarray(1_000));
+  expect((await getResponse(2)).create.path).toBe('/kept');
 });
 
 test('the window grows for a large request, and not before', async () => {

@@ -17,7 +17,7 @@ test.for([20_000, 85_000, 400_000, 1_250_000, 125_000_000])(
       setLocalWindowSize: (bytes) => expect(bytes).toBeGreaterThan(WINDOW_BYTES_MAX),
       settings: ({ initialWindowSize }) => windows.push(initialWindowSize),
     };
-    const window = new ReceiveWindow(session, DEFAULT_WINDOW_BYTES);
+    const window = new ReceiveWindow(session);
     for (let bytes = 0; bytes < 20_000_000; bytes += CHUNK_BYTES)
       window.record(CHUNK_BYTES, (1_000 * bytes) / bytesPerSecond);
     expect(windows.at(-1)).toBeGreaterThanOrEqual(Math.min(bytesPerSecond / 2, WINDOW_BYTES_MAX));
