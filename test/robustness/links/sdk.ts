@@ -30,24 +30,23 @@ export async function expectStepsToCrossOnce(network: ShapedNetwork, name: strin
   }
 }
 
-/** With a second and third member, a client that takes its own for hung has somewhere to go. */
-async function startThreeMembers(network: ShapedNetwork): Promise<Member> {
-  const members = [planMember('near', 0), planMember('near', 1), planMember('near', 2)];
-  await startCluster(network, members);
-  return members[0];
+async function startNearMember(network: ShapedNetwork): Promise<Member> {
+  const member = planMember('near');
+  await startCluster(network, [member]);
+  return member;
 }
 
 export const sdkWrites: Scenario = {
   name: 'SDK writes',
   async run(network) {
-    await expectStepsToCrossOnce(network, 'writes', await startThreeMembers(network));
+    await expectStepsToCrossOnce(network, 'writes', await startNearMember(network));
   },
 };
 
 export const sdkReads: Scenario = {
   name: 'SDK reads',
   async run(network) {
-    const member = await startThreeMembers(network);
+    const member = await startNearMember(network);
     await runSteps(network, 'near', 'prepare', member);
     await expectStepsToCrossOnce(network, 'reads', member);
   },

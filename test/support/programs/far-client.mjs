@@ -35,7 +35,8 @@ async function fetchBytes(url, options) {
 }
 
 async function connectHolder(id) {
-  const client = connect(endpoint, { logger });
+  // The preparation is not under test, and must also succeed on a busy machine.
+  const client = connect(endpoint, { logger, timeoutMs: name === 'prepare' ? 120_000 : undefined });
   const lock = await client.lock(`/locks/${id}`).acquire();
   return { client, lock };
 }
