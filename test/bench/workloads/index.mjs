@@ -11,6 +11,7 @@ import { deploy } from './deploy.mjs';
 import { estate } from './estate.mjs';
 import { failover } from './failover.mjs';
 import { fanout } from './fanout.mjs';
+import { far } from './far.mjs';
 import { features } from './features.mjs';
 import { fleet } from './fleet.mjs';
 import { follow } from './follow.mjs';
@@ -38,6 +39,7 @@ export const WORKLOADS = [
   notify,
   caller,
   features,
+  far,
   lock,
   fanout,
   zkSet,
