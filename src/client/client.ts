@@ -60,7 +60,7 @@ import {
 import { OpenViewTracker, ServiceDiscovery } from './discovery/discovery.js';
 import { createDiskCache, type DiskCache } from './discovery/disk-cache.js';
 import { LagReporter } from './discovery/lag-reporter.js';
-import type { SignalSubscriber } from './lifecycle/signals.js';
+import type { SignalSubscriber, Unsubscribe } from './lifecycle/signals.js';
 import { SEMAPHORE_LIMIT_MAX, TIMEOUT_MS_DEFAULT } from './limits.js';
 import { NodeValue } from './node-value.js';
 import type { ClientConfig } from './options.js';
@@ -89,7 +89,7 @@ export interface ClientDeps {
   /** The timers of periodic health checks. Default: the global ones. */
   readonly checkTimers?: Pick<Time, 'after' | 'defer'>;
   /** Subscribes to the signals of the process. Default: the client ignores signals. */
-  readonly onShutdownSignal?: (subscriber: SignalSubscriber) => () => void;
+  readonly onShutdownSignal?: (subscriber: SignalSubscriber) => Unsubscribe;
   /** Emits a process warning. It is set only if the application has no logger. */
   readonly emitWarning?: ((text: string) => void) | undefined;
   /** The expired token for which an agent opens the client's sessions. */
@@ -145,7 +145,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   readonly #closeController = new AbortController();
   #closePromise: Promise<void> | undefined;
   #deregistered: Promise<void> | undefined;
-  #unsubscribeFromSignals: (() => void) | undefined;
+  #unsubscribeFromSignals: Unsubscribe | undefined;
   /** True if the close has cut off work under a lock, which must not go on or pass for complete. */
   #hasInterruptedLocks = false;
 
@@ -184,6 +184,11 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     const session = new SharedSession({
       time,
       open: () => this.#openRecipeSession(),
+      // With a listener, a signal cannot end a process that is busy.
+      onIdle: () => {
+        this.#unsubscribeFromSignals?.({ afterPoll: true });
+        this.#unsubscribeFromSignals = undefined;
+      },
     });
     const { log, timeoutMs = TIMEOUT_MS_DEFAULT, label } = config;
     const watch: RecipeDeps['watch'] = (path, signal, scope = 'children') =>
@@ -281,7 +286,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
   }
 
   /** Closes the client on a signal while it has locks, after the process's servers have drained. */
-  #subscribeToSignals(): (() => void) | undefined {
+  #subscribeToSignals(): Unsubscribe | undefined {
     const isIdle = (): boolean => !this.#recipeDeps.session.isInUse;
     const { shutdowns } = this.#registrations;
     let hadServers = false;
@@ -570,10 +575,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     const result = await this.#recipeDeps.holders.stop(timeoutMs, isProcessSignal);
     this.#hasInterruptedLocks = result.hasInterruptedLocks;
     if (!result.hasRunningFunctions) return;
-    const text = 'a function has not returned after its signal aborted; its lock is left to expire';
+    const text = 'a function has not returned after its signal aborted; it keeps its lock';
     this.#context.log.warn({ timeoutMs }, text);
-    for (const connection of this.#sessions)
-      connection.isDetached = this.#recipeSessions.has(connection);
   }
 
   async #close(isProcessSignal: boolean): Promise<void> {
@@ -599,13 +602,26 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     const diskCacheClosed = this.#diskCache?.close();
     await this.#registrations.onClientClose();
     await holdersStopped;
-    await Promise.all([...this.#sessions, this.#lostSessions].map((session) => session.close()));
+    const { holders } = this.#recipeDeps;
+    const isKept = (it: Connection) => holders.hasFunctions && this.#recipeSessions.has(it);
+    const sessions = [...this.#sessions].filter((session) => !isKept(session));
+    await Promise.all([...sessions, this.#lostSessions].map((session) => session.close()));
     await this.#registrations.close();
     await diskCacheClosed;
     this.#callStats.close();
     this.#lags.close();
     await runCloseHooks(this);
     await this.#context.connection.close();
+    if (holders.deferClose(() => this.#finishClose()))
+      this.#context.clientState.closeInBackground();
+    else await this.#finishClose();
+  }
+
+  /** Closes the sessions that were kept for functions. That of a running one is left to expire. */
+  async #finishClose(): Promise<void> {
+    for (const session of this.#sessions)
+      session.isDetached = this.#recipeDeps.holders.hasFunctions;
+    await Promise.all([...this.#sessions].map((session) => session.close()));
     this.#context.clientState.close();
   }
 }

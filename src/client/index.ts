@@ -241,7 +241,9 @@ export type {
   Leadership,
   Lock,
   LockOptions,
+  PeriodicRunResult,
   Permit,
+  RunOncePerOptions,
   Semaphore,
   SemaphoreOptions,
 } from './api/locks.js';

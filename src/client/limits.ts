@@ -27,6 +27,11 @@ export const SESSION_LINGER_MS = 100;
  */
 export const RELEASE_WAIT_MS_MAX = 2_000;
 /**
+ * How long a call without a timeout waits for the function that has made it and holds its lock. A
+ * deadlock then blocks other processes no longer than a crashed holder does.
+ */
+export const NESTED_WAIT_MS_MAX = 10_000;
+/**
  * Delay before reporting call statistics when calls to the new version of a traffic split fail. It
  * is shorter than usual, so that a bad rollout can be rolled back within seconds.
  */

@@ -69,8 +69,8 @@ export class Jobs {
       try {
         await this.#workerSlots.run(({ signal }) => this.#workInSlot(signal, handler));
       } catch (error) {
-        // The session expired during a long cluster outage, so wait for a worker slot again.
-        if (error.code !== 'SESSION_EXPIRED') throw error;
+        // The slot or the session was lost, as in a long cluster outage, so wait for a slot again.
+        if (error.reason !== 'LOCK_LOST' && error.code !== 'SESSION_EXPIRED') throw error;
       }
     }
   }

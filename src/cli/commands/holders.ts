@@ -1,15 +1,19 @@
 /**
  * `rollcall holders`: shows who holds and who waits for each lock, semaphore and election, and who is
- * in each group.
+ * in each group, and the last run of each periodic job.
  */
 import type { Client, TreeNode } from '../../client/index.js';
 import { describeSession } from '../../common/format/addresses-and-ids.js';
-import { describeAge } from '../../common/format/units.js';
+import { describeAge, describeDuration } from '../../common/format/units.js';
 import { isRollcallError } from '../../common/model/errors.js';
+import { comparePaths, lastPathSegment } from '../../common/model/path.js';
+import { LAST_RUN_NAME } from '../../common/model/periodic-run.js';
+import { isQueueNode } from '../../common/model/wait-queue.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure } from '../errors.js';
 import { toIsoTime } from '../json-output.js';
+import { type LastRun, listLastRuns } from '../last-runs.js';
 import { parseLockPath } from '../option-parsers.js';
 import { type Column, note, paint, printRows } from '../output.js';
 import { listNodes } from '../paginated-listing.js';
@@ -22,9 +26,13 @@ AGE is the time since the client asked for the lock or joined, so a holder's inc
 HOST comes from the client's label, which ends in "on HOST" unless the program has set its own.
 Without the permission "operate /", a client that has set a value has no HOST or CLIENT.
 A client that has died keeps its place until its session expires.
-Locks that Consul's or Curator's clients hold are not listed.`;
+A last run is interrupted by a crash, a shutdown or a lost lock.
+Locks that Consul's, Curator's or kazoo's clients hold are not listed.`;
 
-interface Row extends QueueEntry {
+interface Row extends Omit<QueueEntry, 'kind' | 'state'> {
+  readonly kind: QueueEntry['kind'] | 'run';
+  readonly state: QueueEntry['state'] | LastRun['state'];
+  readonly run?: LastRun;
   /** The label of the session, or undefined if it is unknown. */
   readonly client: string | undefined;
   readonly host: string | undefined;
@@ -56,15 +64,18 @@ async function showHolders(
   paths: readonly string[],
   { output }: Flags,
 ): Promise<void> {
-  const nodes = await readEphemeralNodes(client, paths.length > 0 ? paths : DEFAULT_PATHS);
-  const entries = listQueueEntries(nodes);
+  const nodes = await readNodes(client, paths.length > 0 ? paths : DEFAULT_PATHS);
+  const entries = listQueueEntries(nodes.filter(isQueueNode));
   const labels = await readSessionLabels(client, entries);
-  const rows = entries.map((entry) => toRow(entry, labels.get(entry.node.stat.owner)));
+  const rows = [
+    ...entries.map((entry) => toRow(entry, labels.get(entry.node.stat.owner))),
+    ...listLastRuns(nodes).map(toRunRow),
+  ].sort((a, b) => comparePaths(a.path, b.path));
   await printRows(rows, output, {
     row: toJsonRow,
     columns: listColumns(rows, wallMs()),
     wide: [
-      { title: 'SESSION', value: ({ node }) => describeSession(node.stat.owner) },
+      { title: 'SESSION', value: ({ node, run }) => (run ? '' : describeSession(node.stat.owner)) },
       { title: 'NODE', value: ({ node }) => node.path },
     ],
   });
@@ -74,13 +85,15 @@ async function showHolders(
     );
 }
 
-async function readEphemeralNodes(client: Client, paths: readonly string[]): Promise<TreeNode[]> {
+/** Returns the ephemeral nodes and the records of runs. */
+async function readNodes(client: Client, paths: readonly string[]): Promise<TreeNode[]> {
   // The subtrees may overlap.
   const nodesByPath = new Map<string, TreeNode>();
   for (const path of paths) {
     try {
       for await (const node of listNodes(client, path, true, true))
-        if (node.stat.kind === 'ephemeral') nodesByPath.set(node.path, node);
+        if (isQueueNode(node) || lastPathSegment(node.path) === LAST_RUN_NAME)
+          nodesByPath.set(node.path, node);
     } catch (error) {
       if (isRollcallError(error, 'DENIED') && paths === DEFAULT_PATHS)
         throw new Failure(
@@ -122,39 +135,67 @@ function toRow(entry: QueueEntry, sessionLabel: string | undefined): Row {
   return { ...entry, client, host: client && findHost(client), value: hasValue ? text : undefined };
 }
 
+function toRunRow(run: LastRun): Row {
+  const { path, state, node, client } = run;
+  const unused = { limit: undefined, keyCount: undefined, value: undefined };
+  return { path, kind: 'run', state, node, client, host: findHost(client), run, ...unused };
+}
+
+const getSince = ({ run, node }: Row): number => run?.startedAt ?? node.stat.createTime;
+
+function describeKind({ kind, limit }: Row): string {
+  if (kind === 'run') return 'last run';
+  return limit ? `${kind} of ${limit}` : kind;
+}
+
+function describeResult({ run }: Row): string {
+  if (run?.endedAt === undefined) return '';
+  const duration = `after ${describeDuration(Math.max(0, run.endedAt - run.startedAt))}`;
+  return run.error === undefined ? duration : `${run.error} ${duration}`;
+}
+
+function getStateColor({ state }: Row): 'red' | 'yellow' | 'green' {
+  if (state === 'failed' || state === 'interrupted') return 'red';
+  return state === 'waiting' ? 'yellow' : 'green';
+}
+
 function listColumns(rows: readonly Row[], now: number): Column<Row>[] {
   const formatValue = ({ value, client }: Row) => (value === client ? '' : (value ?? ''));
   const optionalColumns: Column<Row>[] = [
     { title: 'KEYS', value: ({ keyCount }) => `${keyCount ?? ''}`, align: 'right' },
     { title: 'VALUE', value: formatValue, isText: true },
+    { title: 'ENDED', value: describeResult, isText: true },
   ];
   return [
     { title: 'PATH', value: ({ path }) => path },
-    { title: 'KIND', value: ({ kind, limit }) => (limit ? `${kind} of ${limit}` : kind) },
+    { title: 'KIND', value: describeKind },
     {
       title: 'STATE',
       value: ({ state }) => state,
-      paint: (text, { state }) => paint(state === 'waiting' ? 'yellow' : 'green', text),
+      paint: (text, row) => paint(getStateColor(row), text),
     },
     { title: 'HOST', value: ({ host }) => host ?? '' },
-    { title: 'AGE', value: ({ node }) => describeAge(node.stat.createTime, now), align: 'right' },
+    { title: 'AGE', value: (row) => describeAge(getSince(row), now), align: 'right' },
     ...optionalColumns.filter(({ value }) => rows.some((row) => value(row) !== '')),
     { title: 'CLIENT', value: ({ client }) => client ?? '', isText: true },
   ];
 }
 
-function toJsonRow({ path, kind, state, host, client, value, limit, keyCount, node }: Row) {
+function toJsonRow(row: Row) {
+  const { path, kind, state, host, client, value, limit, keyCount, node, run } = row;
   return {
     path,
     kind,
     state,
     host: host ?? null,
     client: client ?? null,
-    since: toIsoTime(node.stat.createTime),
-    session: node.stat.owner,
+    since: toIsoTime(getSince(row)),
+    session: run ? null : node.stat.owner,
     node: node.path,
     value: value ?? null,
     limit: limit ?? null,
     keys: keyCount ?? null,
+    ended: run?.endedAt === undefined ? null : toIsoTime(run.endedAt),
+    error: run?.error ?? null,
   };
 }

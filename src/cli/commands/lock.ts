@@ -5,8 +5,8 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Option } from 'commander';
-import type { CallOptions, Client, HeldLock, Permit } from '../../client/index.js';
+import { InvalidArgumentError, Option } from 'commander';
+import type { CallOptions, Client } from '../../client/index.js';
 import { describeDuration } from '../../common/format/units.js';
 import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { systemTime } from '../../common/lib/time/system-clock.js';
@@ -14,6 +14,7 @@ import { withTimeout } from '../../common/lib/time/timeout.js';
 import { ANONYMOUS_IDENTITY } from '../../common/model/access.js';
 import { isRollcallError } from '../../common/model/errors.js';
 import { childPath, isWithin } from '../../common/model/path.js';
+import { PERIOD_MS_MIN } from '../../common/model/periodic-run.js';
 import { findQuorumError } from '../cluster-status.js';
 import { type Command, diagnose, resolveEndpoints, withClient } from '../command-helpers.js';
 import { CAUSES, describeFailure, EXIT, Exit } from '../errors.js';
@@ -23,11 +24,13 @@ import { WrongAddressError } from '../hints/connection-failure.js';
 import {
   LOCKS_ROOT,
   parseCount,
+  parseDurationOption,
   parseLockPath,
   parsePositiveDuration,
   parsePositiveInteger,
 } from '../option-parsers.js';
 import { note, printable } from '../output.js';
+import { acquirePeriod, type CommandLock } from '../periodic-lock.js';
 import { refuseOnWindows } from '../windows.js';
 
 /**
@@ -45,18 +48,17 @@ const LOCK_LOST_HINT =
 
 const HELP = `
 COMMAND runs while this command holds the lock; the lock is released when COMMAND exits. Other processes get the
-lock in FIFO order. Without --timeout they wait forever, even if the cluster has no quorum,
-so use -n or --timeout in cron jobs.
+lock in FIFO order. Without --timeout they wait forever, even if the cluster has no quorum.
+
+With --once-per, a skipped COMMAND exits with 0, and a failed run counts too.
 
 The exit code is that of COMMAND, or:
-  1    another process holds the lock, after -n or --timeout: COMMAND did not run (-E changes this code)
+  1    another process holds the lock, after -n or the timeout: COMMAND did not run (-E changes this code)
   2    invalid command line
   3    no quorum: the lock holder is unknown; COMMAND did not run, or was terminated
   ${EXIT.lost}  the lock was lost: COMMAND was terminated before it finished
   ${EXIT.timeout}  the request to the cluster timed out: COMMAND did not run
   ${EXIT.notRun}  another failure, such as a missing role: COMMAND did not run
-When cron runs it with -n on several machines, 1 is normal: another machine is running it. A job that ends before
-another machine's cron starts runs again there, so let it last longer than their clocks differ, or make it idempotent.
 COMMAND has no controlling terminal, so it cannot prompt for a password as sudo and ssh do.
 It inherits only standard input, output and error, and so not the jobserver of make.
 Under systemd, set KillMode=mixed, or COMMAND gets SIGTERM twice.
@@ -81,7 +83,7 @@ export function addLock(program: Command): void {
     .argument('<command...>', 'after --: the command to run while holding the lock')
     .option(
       '--timeout <duration>',
-      'stop waiting for the lock after this long; default: wait forever',
+      'stop waiting for the lock after this long; default: forever, or one period with --once-per',
       parsePositiveDuration,
     )
     .addOption(
@@ -91,6 +93,18 @@ export function addLock(program: Command): void {
       '--limit <n>',
       'allow this many concurrent holders; where limits differ, the lowest applies',
       parsePositiveInteger,
+    )
+    .addOption(
+      new Option(
+        '--once-per <period>',
+        'skip the command if it has run in this period, such as 1h or 1d',
+      )
+        .argParser(parsePeriod)
+        .conflicts('limit'),
+    )
+    .option(
+      '--retry-failed',
+      'with --once-per: wait for a running command, and run it again if it fails',
     )
     .option(
       '-E, --conflict-exit-code <n>',
@@ -103,6 +117,7 @@ export function addLock(program: Command): void {
     )
     .examples([
       ['backup -- ./backup.sh', 'on one machine at a time; the others wait'],
+      ['--once-per 1d report -- ./report.sh', 'from cron: one machine runs it each day'],
       ['-n report -- ./report.sh', 'skip it while another machine runs it'],
       ['--timeout 1h index -- ./index.sh', 'from cron: every machine runs it, one at a time'],
       ['--limit 3 render -- ./render.sh', 'three at a time in the whole cluster; the others wait'],
@@ -114,6 +129,12 @@ export function addLock(program: Command): void {
     .addHelpText('after', HELP);
 }
 
+function parsePeriod(text: string): number {
+  const periodMs = parseDurationOption(text);
+  if (periodMs >= PERIOD_MS_MIN) return periodMs;
+  throw new InvalidArgumentError('Expected a period of at least 1s: 5m, 1h, 1d.');
+}
+
 interface LockCommandRequest extends LockRequest {
   readonly commandLine: readonly string[];
 }
@@ -121,12 +142,22 @@ interface LockCommandRequest extends LockRequest {
 async function runLock(command: Command, request: LockCommandRequest): Promise<void> {
   refuseOnWindows('lockCommand');
   rejectNumericLockName(request);
+  if (request.flags.retryFailed && request.flags.oncePer === undefined)
+    throw new Exit(
+      EXIT.usage,
+      '--retry-failed needs --once-per',
+      'add the period, as in --once-per 1h',
+    );
   execInitShellIfPid1();
   let identity: string | undefined;
   const { code, signal } = await withClient(command, async (client) => {
     try {
       await waitForCluster(command, client, request);
-      return await runWithLock(client, await acquire(client, request), request);
+      const lock = await acquire(client, request);
+      if (lock !== undefined) return await runWithLock(client, lock, request);
+      // cron mails any output.
+      if (process.stderr.isTTY) note(printable(`rollcall: ${request.path} has run in this period`));
+      return { code: 0, signal: undefined };
     } catch (error) {
       identity = await findDeniedIdentity(client, error, request.path);
       throw error;
@@ -151,20 +182,22 @@ export function rejectNumericLockName({ path, flags }: Pick<LockRequest, 'path' 
 
 /**
  * Waits until the client is connected. --timeout applies only to acquiring the lock. Without
- * --timeout or -n, connecting is retried indefinitely too.
+ * --timeout or -n, connecting is retried too: for one period with --once-per, else indefinitely.
  */
 async function waitForCluster(
   command: Command,
   client: Client,
   { path, flags }: LockRequest,
 ): Promise<void> {
-  const waitsIndefinitely = flags.timeout === undefined && flags.nonblock !== true;
+  const isRetrying = flags.timeout === undefined && flags.nonblock !== true;
+  const retryUntilMs = isRetrying ? performance.now() + (flags.oncePer ?? Infinity) : 0;
   for (let lastReason = ''; ;) {
     try {
       await client.ready({ timeoutMs: CONNECT_TIMEOUT_MS });
       return;
     } catch (error) {
-      if (!waitsIndefinitely || !isRollcallError(error) || !error.retryable) throw error;
+      if (performance.now() >= retryUntilMs || !isRollcallError(error) || !error.retryable)
+        throw error;
       const cause = await diagnose(command, client, error);
       if (cause instanceof WrongAddressError) throw cause;
       const reason = describeFailure(cause, resolveEndpoints(command).join(', ')).message;
@@ -178,7 +211,7 @@ async function waitForCluster(
 
 async function runWithLock(
   client: Client,
-  lock: HeldLock | Permit,
+  lock: CommandLock,
   request: LockCommandRequest,
 ): Promise<ProgramExit> {
   const { path, commandLine } = request;
@@ -188,16 +221,19 @@ async function runWithLock(
     ROLLCALL_LOCK: path,
     // A semaphore has no fencing token, because a token is meaningless with several concurrent
     // holders.
-    ROLLCALL_FENCING_TOKEN: 'fencingToken' in lock ? String(lock.fencingToken) : undefined,
+    ROLLCALL_FENCING_TOKEN: lock.fencingToken?.toString(),
   };
+  const release = (failure: string | undefined) =>
+    withTimeout(systemTime, RELEASE_MS_MAX, lock.release(failure)).catch(() => {});
   const programEnd = await runProgram(commandLine, {
     environment,
     terminateSignal: lockMonitor.end,
     killSignal: lockMonitor.kill,
     terminatesChildren: true,
-  });
+  }).catch((error) => release('not started').then(() => Promise.reject(error)));
   const isLost = lockMonitor.end.aborted;
-  await withTimeout(systemTime, RELEASE_MS_MAX, lock.release()).catch(() => {});
+  if (isLost) await release('terminated');
+  else await release(programEnd.code === 0 ? undefined : `exit code ${programEnd.code}`);
   if (!isLost) return programEnd;
   const message = `the lock ${printable(path)} may have been lost: ${commandLine[0]} was terminated`;
   if (await hasQuorum(client)) throw new Exit(EXIT.lost, message, LOCK_LOST_HINT);
@@ -233,25 +269,28 @@ interface LockRequest {
     readonly timeout?: number;
     readonly nonblock?: true;
     readonly limit?: number;
+    readonly oncePer?: number;
+    readonly retryFailed?: true;
     readonly conflictExitCode: number;
   };
 }
 
 /**
  * Acquires the lock or a semaphore permit. On a termination signal it leaves the wait queue
- * immediately, so that the next waiter does not have to wait for this session to expire.
+ * immediately, so that the next waiter does not have to wait for this session to expire. Resolves
+ * with undefined if the period of --once-per has had its run.
  */
 export async function acquire(
   client: Client,
   { path, flags }: LockRequest,
-): Promise<HeldLock | Permit> {
+): Promise<CommandLock | undefined> {
   const interruptController = new AbortController();
   const removeSignalHandlers = onSignals(terminationSignals(), (signal) =>
     interruptController.abort(signal),
   );
   const noQuorumController = new AbortController();
   const doneController = new AbortController();
-  let wasHeld = flags.nonblock === true;
+  let wasHeld = false;
   let lookupStartedAtMs = Number.POSITIVE_INFINITY;
   const noticeTimer = setTimeout(async () => {
     lookupStartedAtMs = performance.now();
@@ -263,7 +302,9 @@ export async function acquire(
   try {
     const timeoutMs = flags.nonblock ? 0 : flags.timeout;
     const signal = AbortSignal.any([interruptController.signal, noQuorumController.signal]);
-    const { limit } = flags;
+    const { limit, oncePer, retryFailed } = flags;
+    if (oncePer !== undefined)
+      return await acquirePeriod(client.lock(path), oncePer, { timeoutMs, signal, retryFailed });
     const lock = limit === undefined ? client.lock(path) : client.semaphore(path, { limit });
     return await lock.acquire({ timeoutMs, signal });
   } catch (error) {
@@ -271,6 +312,7 @@ export async function acquire(
       throw new Exit(EXIT.interrupted, '', '', interruptController.signal.reason);
     if (noQuorumController.signal.aborted) throw noQuorumController.signal.reason;
     if (!isRollcallError(error, 'TIMEOUT')) throw error;
+    if (error.reason === 'LOCK_HELD') throw lockHeldError({ path, flags });
     // Report a lock conflict only if the lock is known to be held, because a false conflict could
     // make every machine skip its cron job. So look up the holder, within the time that an earlier
     // unanswered lookup has left.
@@ -280,12 +322,7 @@ export async function acquire(
       Promise.reject(error),
     );
     if (holder === undefined && !wasHeld) throw error;
-    const { timeout } = flags;
-    const timeLimit = timeout === undefined ? 'immediately' : `within ${describeDuration(timeout)}`;
-    throw new LockHeldError(
-      flags.conflictExitCode,
-      `${printable(path)} was not acquired ${timeLimit}: another process holds it`,
-    );
+    throw lockHeldError({ path, flags });
   } finally {
     clearTimeout(noticeTimer);
     doneController.abort();
@@ -396,6 +433,15 @@ function monitorLock(client: Client, lockSignal: AbortSignal) {
 }
 
 export class LockHeldError extends Exit {}
+
+function lockHeldError({ path, flags }: LockRequest): LockHeldError {
+  const timeout = flags.nonblock ? undefined : (flags.timeout ?? flags.oncePer);
+  const timeLimit = timeout === undefined ? 'immediately' : `within ${describeDuration(timeout)}`;
+  return new LockHeldError(
+    flags.conflictExitCode,
+    `${printable(path)} was not acquired ${timeLimit}: another process holds it`,
+  );
+}
 
 /** Identities of a caller without credentials, which must authenticate before it can get a role. */
 const UNAUTHENTICATED_IDENTITY = /^(ip:|anonymous$)/;

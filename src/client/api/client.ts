@@ -196,8 +196,9 @@ export interface Client extends Tree, AsyncDisposable {
   /**
    * Closes the client: deregisters its instances, closes its sessions and ends all iterators. It
    * first aborts the signals of the functions that run under its locks, and waits for them for up to
-   * `shutdownTimeoutMs`. If one is still running then, its lock is left to expire. A call from inside
-   * such a function resolves once the instances are deregistered, and the rest follows its return.
+   * `shutdownTimeoutMs`. One that is still running then keeps its lock until it returns or the process
+   * exits. A call from inside such a function resolves once the instances are deregistered, and the
+   * rest follows its return.
    */
   close(): Promise<void>;
 

@@ -9,8 +9,9 @@ import type { Bytes, CallOptions } from './tree.js';
 export interface LockOptions {
   /**
    * How long to wait, in milliseconds. By default the call waits until `signal` aborts, even
-   * through lost sessions, deleted nodes and revoked permissions. With 0, it fails with TIMEOUT if
-   * the lock is already held; that check may take up to the client's timeout.
+   * through lost sessions, deleted nodes and revoked permissions. A TIMEOUT has the reason LOCK_HELD
+   * if the lock was held then. With 0, the call fails in that way if the lock is already held, and with
+   * UNAVAILABLE if the cluster does not respond within the client's timeout.
    */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -39,8 +40,8 @@ export interface HeldLock extends AsyncDisposable {
 }
 
 /**
- * A fair (FIFO) distributed lock. It is not reentrant: a holder that acquires it again deadlocks.
- * All locks of a client share one session, which has no disconnect grace period.
+ * A fair (FIFO) distributed lock. It is not reentrant: a call that the function of `run` awaits
+ * fails with the reason DEADLOCK. All locks of a client share one session, which has no disconnect grace period.
  *
  * @example
  * ```ts
@@ -63,13 +64,42 @@ export interface Lock {
   acquire(options?: LockOptions): Promise<HeldLock>;
   /**
    * Acquires the lock, runs `fn`, and releases the lock afterwards, even if `fn` throws. Closing the
-   * client aborts the signal passed to `fn`, and waits for `fn` before it releases the lock.
+   * client aborts the signal passed to `fn`, and waits for `fn` before it releases the lock. If the
+   * lock was lost and `fn` returns, the call rejects with the reason LOCK_LOST.
    */
   run<T>(
     fn: (held: Omit<HeldLock, 'release' | typeof Symbol.asyncDispose>) => Promise<T>,
     options?: LockOptions,
   ): Promise<T>;
+  /**
+   * Like `run`, but skips `fn` if any client has started it in the current period, by the cluster's
+   * clock. `periodMs` is at least 1000. The first run fixes the schedule, and each period begins a
+   * tenth before its scheduled time. The call schedules nothing, so make it at least once per period.
+   */
+  runOncePer<T>(
+    periodMs: number,
+    fn: (held: Omit<HeldLock, 'release' | typeof Symbol.asyncDispose>) => Promise<T>,
+    options?: RunOncePerOptions,
+  ): Promise<PeriodicRunResult<T>>;
 }
+
+/** Options for `Lock.runOncePer`. */
+export interface RunOncePerOptions extends LockOptions {
+  /**
+   * How long to wait for a run of an earlier period, or another holder, in milliseconds. Default: one
+   * period, and at least the client's timeout.
+   */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * If true, only a run that has succeeded uses up its period. The call then waits for a running one,
+   * and repeats the job if that fails or its process dies. Default: false.
+   */
+  readonly retryFailed?: boolean | undefined;
+}
+
+/** The result of `Lock.runOncePer`: that of its function, unless the period has had its run. */
+export type PeriodicRunResult<T> =
+  { readonly ran: true; readonly value: T } | { readonly ran: false };
 
 /** An acquired semaphore permit. Disposing it releases the permit. */
 export type Permit = Omit<HeldLock, 'fencingToken'>;
@@ -92,7 +122,7 @@ export interface Semaphore {
    * the queue.
    */
   acquire(options?: LockOptions): Promise<Permit>;
-  /** Acquires a permit, runs `fn`, and releases the permit afterwards, even if `fn` throws. */
+  /** Acquires a permit, runs `fn`, and releases the permit afterwards, as `Lock.run` does. */
   run<T>(fn: (held: Pick<Permit, 'signal'>) => Promise<T>, options?: LockOptions): Promise<T>;
 }
 
@@ -162,8 +192,8 @@ export interface Election {
   /**
    * Runs `fn` when elected. If leadership is lost, the signal passed to `fn` aborts; `fn` should
    * then return, and `run` campaigns again. If `fn` finishes while still leader, `run` resigns and
-   * settles with its result or error. Rejects with CLOSED when the client closes, as it does in a
-   * graceful shutdown.
+   * settles with its result or error. In a graceful shutdown, leadership ends when the drain
+   * begins, and the call rejects with CLOSED at the end, as it does when the client closes.
    */
   run<T>(fn: (leadership: LeaderContext) => Promise<T>, options?: ElectionRunOptions): Promise<T>;
   /** Returns the current leader, or undefined if there is none. */

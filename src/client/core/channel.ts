@@ -38,6 +38,8 @@ export interface Channel {
     request: Outgoing<Request>,
     options: UnaryCallOptions,
   ): Promise<Response>;
+  /** Stops the channel from keeping the process alive. */
+  unref?(): void;
   /**
    * Closes the channel and all of its streams, without notifying the stream handlers. Writes that
    * are still in the socket's send buffer are discarded.

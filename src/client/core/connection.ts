@@ -670,7 +670,7 @@ export class Connection {
   #armTimer(nowMs: number): void {
     const isInUse = this.#isInUse;
     if (isInUse) this.#lastUsedAtMs = nowMs;
-    this.#keepAlive(isInUse);
+    this.#keepAlive(isInUse && this.#options.clientState.state.value !== 'CLOSED');
     const { sessionManager } = this;
     const { canSend, isOpen, activity } = this.#stream;
     const awaitsStaleness = this.#expectsBookmarks && this.#checkedAtMs < activity.staleAtMs;

@@ -100,6 +100,10 @@ class GrpcChannel implements Channel {
     });
   }
 
+  unref(): void {
+    this.#connection.unref();
+  }
+
   open(handler: StreamHandler, epoch: string): ChannelStream {
     let headers: OutgoingHttpHeaders;
     try {

@@ -44,6 +44,7 @@ export class GrpcConnection {
   #dialer: MemberDialer | undefined;
   /** Keeps the process alive while calls wait for the connection. */
   #keepAlive: NodeJS.Timeout | undefined;
+  #isUnreferenced = false;
   #socket: Socket | undefined;
   #session: ClientHttp2Session | undefined;
   #window: ReceiveWindow | undefined;
@@ -80,8 +81,7 @@ export class GrpcConnection {
     const call = new GrpcCall(method, headers, { ...listener, onTransfer, onEnd });
     this.#calls.add(call);
     this.#ensureDialed();
-    if (this.#session !== undefined) this.#session.ref();
-    else this.#keepAlive ??= realTimers.setInterval(() => {}, TIMER_MS_MAX);
+    this.#ref();
     if (this.isConnected || this.#failure !== undefined) this.#start(call);
     return call;
   }
@@ -95,6 +95,19 @@ export class GrpcConnection {
   /** Resets the TCP connection, which discards what the member has not acknowledged. */
   reset(): void {
     if (this.#socket?.readyState === 'open') this.#socket.resetAndDestroy();
+  }
+
+  /** Stops calls from keeping the process alive. */
+  unref(): void {
+    this.#isUnreferenced = true;
+    this.#releaseKeepAlive();
+    this.#session?.unref();
+  }
+
+  #ref(): void {
+    if (this.#isUnreferenced) return;
+    if (this.#session !== undefined) this.#session.ref();
+    else this.#keepAlive ??= realTimers.setInterval(() => {}, TIMER_MS_MAX);
   }
 
   #ensureDialed(): void {
@@ -116,7 +129,7 @@ export class GrpcConnection {
     this.#session = session;
     this.#socket = socket;
     this.#window = new ReceiveWindow(session);
-    if (this.#calls.size > 0) session.ref();
+    if (this.#calls.size > 0) this.#ref();
     this.#releaseKeepAlive();
     this.#startPings(session);
     for (const call of this.#calls) this.#start(call);

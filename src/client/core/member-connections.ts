@@ -118,6 +118,7 @@ export class MemberConnections {
   #pendingAddresses: readonly string[] | undefined;
   #clusterCheckListeners: ((error: RollcallError | undefined) => void)[] = [];
   #active: MemberLink | undefined;
+  #isClosed = false;
   #candidate: MemberLink | undefined;
   /** The reasons to leave the active link, with the time at which each arose. */
   readonly #reasons = new Map<FailoverReason, number>();
@@ -179,7 +180,7 @@ export class MemberConnections {
    * trying again. `queueWaitMs` is how long the caller can wait for a member that may hang.
    */
   getActiveChannel(queueWaitMs = CANDIDATE_TIMEOUT.minMs): Channel | number {
-    if (this.state.value === 'CLOSED') return Number.POSITIVE_INFINITY;
+    if (this.#isClosed) return Number.POSITIVE_INFINITY;
     if (this.#active === undefined) {
       const nowMs = this.#options.time.nowMs();
       const next = this.#options.endpoints.choose(nowMs);
@@ -400,7 +401,17 @@ export class MemberConnections {
     });
   }
 
+  /**
+   * Reports the client as closed, and stops keeping the process alive. The sessions that are still
+   * open go on, also through a failover, until `close`.
+   */
+  closeInBackground(): void {
+    this.state.close('CLOSED');
+    for (const link of [this.#active, this.#candidate]) link?.channel.unref?.();
+  }
+
   close(): void {
+    this.#isClosed = true;
     this.#timer.stop();
     this.#clusterCheck?.stop();
     this.#closeCandidate();
@@ -567,6 +578,7 @@ export class MemberConnections {
   #dial(endpoint: string): MemberLink {
     this.#options.endpoints.recordDial(endpoint);
     const channel = this.#options.open(endpoint);
+    if (this.state.value === 'CLOSED') channel.unref?.();
     const dialedAtMs = this.#options.time.nowMs();
     const queueWaitMs = Number.POSITIVE_INFINITY;
     const link = { channel, dialedAtMs, queueWaitMs, busyUntilMs: 0, isConnected: false };

@@ -339,6 +339,11 @@ const OPTIONS_BY_CALL = {
   share: SIGNAL_OPTIONS,
   leader: CALL_OPTIONS,
   lock: { timeoutMs: true, signal: true } satisfies OptionSchemaFor<api.LockOptions>,
+  runOncePer: {
+    timeoutMs: true,
+    signal: true,
+    retryFailed: true,
+  } satisfies OptionSchemaFor<api.RunOncePerOptions>,
   ids: { bits: true } satisfies OptionSchemaFor<api.IdsOptions>,
   semaphore: { limit: true } satisfies OptionSchemaFor<api.SemaphoreOptions>,
   'admin read': CALL_OPTIONS,

@@ -12,6 +12,7 @@
 
 import { constants } from 'node:os';
 import { IS_DENO } from '../../common/lib/runtime.js';
+import { realTimers } from '../../common/lib/time/system-clock.js';
 import { isRollcallError } from '../../common/model/errors.js';
 
 /** A component that shuts down on a signal. */
@@ -24,7 +25,7 @@ export interface SignalSubscriber {
   releaseResources(): Promise<void>;
   /**
    * Returns true while there is nothing to shut down, so that a signal has its default effect. A
-   * component that is often idle stays subscribed, because removing a listener may drop a signal.
+   * component stays subscribed through short pauses, because removing a listener may drop a signal.
    */
   isIdle?(): boolean;
   /** Returns true if the process must not keep running after `releaseResources`. */
@@ -38,6 +39,8 @@ export const SHUTDOWN_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT']
 
 /** Time allowed for the process to exit by itself after shutdown, before it is terminated. */
 const LINGER_MS_MAX = 2_000;
+/** The longest time before the removal of an idle listener in which a signal can be dropped. */
+const POLL_AGE_MS_MAX = 1;
 /**
  * One Ctrl-C may arrive twice: from the terminal, and from npm, which forwards it. Signals within
  * this window count as one.
@@ -193,12 +196,28 @@ const globalState = globalThis as {
 globalState[DISPATCHERS_KEY] ??= new Map();
 const dispatchers = globalState[DISPATCHERS_KEY];
 
-/** Subscribes to SIGTERM and SIGINT. Returns a function that unsubscribes. */
-export function onShutdownSignal(subscriber: SignalSubscriber): () => void {
+/**
+ * Ends a subscription. Node.js drops a signal that has arrived since the event loop last polled when
+ * its listener is removed, so with `afterPoll` that waits for a moment just after a poll.
+ */
+export type Unsubscribe = (options?: { readonly afterPoll?: boolean }) => void;
+
+/** Subscribes to SIGTERM and SIGINT. */
+export function onShutdownSignal(subscriber: SignalSubscriber): Unsubscribe {
   for (const signal of SHUTDOWN_SIGNALS) getDispatcher(signal).add(subscriber);
-  return () => {
+  const unsubscribe = (): void => {
     for (const signal of SHUTDOWN_SIGNALS) getDispatcher(signal).delete(subscriber);
   };
+  return (options) => (options?.afterPoll ? runAfterPoll(unsubscribe) : unsubscribe());
+}
+
+/** Two immediates enclose a poll. A slow iteration may have spent its time after the poll. */
+function runAfterPoll(run: () => void, startedAtMs = Number.NEGATIVE_INFINITY): void {
+  realTimers.setImmediate(() => {
+    const nowMs = performance.now();
+    if (nowMs - startedAtMs <= POLL_AGE_MS_MAX) run();
+    else runAfterPoll(run, nowMs);
+  });
 }
 
 function getDispatcher(signal: NodeJS.Signals): Pick<SignalDispatcher, 'add' | 'delete'> {

@@ -4,15 +4,22 @@
  */
 
 import { sleep, withTimeout } from '../../common/lib/time/timeout.js';
-import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
+import {
+  invalidArgument,
+  isRollcallError,
+  messageWithoutCode,
+  RollcallError,
+} from '../../common/model/errors.js';
 import { onAbort, withDeadline } from '../core/deadline.js';
 import { abortedError } from '../core/errors.js';
 import { type AuthErrorTracker, toTransientLog } from '../core/log.js';
-import { validateTimeout } from '../core/validate-arguments.js';
+import { checkSignal, validateTimeout } from '../core/validate-arguments.js';
 import { RELEASE_WAIT_MS_MAX } from '../limits.js';
 import type { Bytes, LockOptions } from '../types.js';
 import { type QueueConfig, RejoinRequest } from './blockers.js';
+import { checkBeforeRead } from './checked-signal.js';
 import { alreadyHeldError, getLocalQueue } from './local-queue.js';
+import { findEnclosingNodes, waitWhileNested } from './nesting.js';
 import { isTransient, type QueueNode, RETRY_DELAY_MS } from './queue-node.js';
 import type { RecipeDeps } from './shared-session.js';
 import { MAX_TIMEOUT, scanQueue } from './wait-queue.js';
@@ -30,6 +37,8 @@ export interface WaitOptions extends QueueConfig {
   readonly retryIfDenied?: boolean;
   /** True for a role, whose wait ends when the drain begins (see `Handovers`). */
   readonly endsOnDrain?: boolean;
+  /** Called with each node that the caller gets, before it waits. */
+  readonly onJoined?: (node: QueueNode) => void;
   /** True if the caller was in the queue before. */
   readonly isRejoining?: boolean;
 }
@@ -47,6 +56,8 @@ interface WaitContext {
    * permissions were valid.
    */
   hasJoinedQueue: boolean;
+  /** The queue in which the caller is waiting now. */
+  queue?: { readonly isBlocked: boolean } | undefined;
 }
 
 /**
@@ -56,10 +67,24 @@ interface WaitContext {
 export async function acquire(
   deps: RecipeDeps,
   waitOptions: WaitOptions,
-  { timeoutMs, signal }: LockOptions,
+  options: LockOptions,
 ): Promise<AcquiredLock> {
+  const { timeoutMs, signal } = options;
   const validationError = timeoutMs === undefined ? undefined : validateTimeout(timeoutMs);
   if (validationError !== undefined) throw invalidArgument(validationError);
+  checkSignal(signal);
+  const wait = (lockOptions: LockOptions) => acquireWithDeadline(deps, waitOptions, lockOptions);
+  const enclosingNodes = timeoutMs === 0 ? undefined : findEnclosingNodes(deps, waitOptions);
+  return await (enclosingNodes === undefined
+    ? wait(options)
+    : waitWhileNested(deps, { ...waitOptions, enclosingNodes }, options, wait));
+}
+
+async function acquireWithDeadline(
+  deps: RecipeDeps,
+  waitOptions: WaitOptions,
+  { timeoutMs, signal }: LockOptions,
+): Promise<AcquiredLock> {
   const isTryLock = timeoutMs === 0;
   const { time, holders } = deps;
   const closeSignal = waitOptions.endsOnDrain ? holders.handovers.signal : holders.stopSignal;
@@ -72,15 +97,25 @@ export async function acquire(
         if (signal?.aborted === true) return abortedError(signal);
         if (closeSignal.aborted) return closeSignal.reason;
         const text = `timed out waiting to acquire ${waitOptions.path}`;
+        if (waitContext.queue?.isBlocked)
+          return new RollcallError('TIMEOUT', text, { reason: 'LOCK_HELD' });
         return deps.createTimeoutError(text, waitContext.lastError);
       };
       return raceWithDeadline(deadline, () => acquireWithRetries(waitContext), createError);
     });
   } catch (error) {
+    if (isTryLock && isRollcallError(error, 'TIMEOUT') && error.reason !== 'LOCK_HELD')
+      throw holderUnknownError(waitOptions.path, error);
     if (!closeSignal.aborted || !isRollcallError(error, 'CLOSED')) throw error;
     await holders.waitUntilClosed(signal);
     throw signal?.aborted === true && !holders.stopSignal.aborted ? abortedError(signal) : error;
   }
+}
+
+/** Callers of a try-lock skip their work on TIMEOUT, so an outage must have another code. */
+function holderUnknownError(path: string, cause: RollcallError): RollcallError {
+  const text = `cannot find out whether ${path} is held: ${messageWithoutCode(cause)}`;
+  return new RollcallError('UNAVAILABLE', text, { cause });
 }
 
 /**
@@ -170,6 +205,8 @@ async function joinAndWait(waitContext: WaitContext): Promise<AcquiredLock> {
     const node = await queue.join(waitOptions.data);
     queueNode = node;
     deadline.throwIfAborted();
+    waitOptions.onJoined?.(node);
+    waitContext.queue = queue;
     // A group has no limit, so its participants do not wait.
     if (waitOptions.limit !== Number.POSITIVE_INFINITY) {
       const listener = node.listen({ onLive, onDeleted: ignore, onEnd: ignore });
@@ -184,6 +221,7 @@ async function joinAndWait(waitContext: WaitContext): Promise<AcquiredLock> {
     onLive();
     return new AcquiredLock(deps, node, release, waitOptions.marksRelease === true);
   } catch (error) {
+    waitContext.queue = undefined;
     const reason = queueNode?.signal.aborted === true ? queueNode.signal.reason : error;
     void cleanUpAttempt(deps, queueNode, release);
     throw reason;
@@ -228,6 +266,19 @@ export class AcquiredLock {
     this.queueNode = queueNode;
     this.#releaseSession = releaseSession;
     this.#marksRelease = marksRelease;
+    checkBeforeRead(queueNode.signal, () => queueNode.lossError);
+  }
+
+  /** Runs a job under the lock, and releases it. */
+  async run<T>(job: () => Promise<T>): Promise<T> {
+    const { holders } = this.#deps;
+    try {
+      return await holders.runJob(this.queueNode, job);
+    } finally {
+      // A failed release is only logged, so that it does not mask the job's result.
+      await this.releaseQuietly();
+      if (holders.stopSignal.aborted) await holders.waitUntilClosed();
+    }
   }
 
   /** Leaves the release to the application, which need not release a lock that it has lost. */

@@ -5,13 +5,15 @@ import { sleep } from '../../common/lib/time/timeout.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import { compareNodesByCreation, type TreeNode } from '../../common/model/node.js';
 import { formatQueuePrefix, isQueueNode } from '../../common/model/wait-queue.js';
-import { createSharedDeadline, onAbort } from '../core/deadline.js';
+import { createSharedDeadline } from '../core/deadline.js';
 import { abortedError } from '../core/errors.js';
 import { AuthErrorTracker, toTransientLog } from '../core/log.js';
 import { createAbortableIterator, ObservableValue } from '../core/observable.js';
 import { checkFunction, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import { type AcquiredLock, acquire, type WaitOptions } from './acquire.js';
+import { checkBeforeRead } from './checked-signal.js';
+import { forwardAbort } from './forward-abort.js';
 import type { RecipeDeps } from './shared-session.js';
 import { scanQueue } from './wait-queue.js';
 
@@ -95,7 +97,7 @@ async function lead<T>(
 ) {
   const { queueNode } = heldLock;
   const drainSignal = holders.handovers.signal;
-  const stopFollowingDrain = forwardAbort(drainSignal, (reason) => queueNode.abort(reason));
+  const stopFollowingDrain = forwardAbort(drainSignal, queueNode);
   const [outcome] = await Promise.allSettled([
     holders.run(queueNode, () => runAsLeader(toLeadership(heldLock), fn, callerSignal)),
   ]);
@@ -113,23 +115,16 @@ async function runAsLeader<T>(
   // A function that starts after the abort would wait for the event in vain.
   leadershipSignal.throwIfAborted();
   if (callerSignal === undefined) return fn({ signal: leadershipSignal, fencingToken, set });
-  // A signal of `AbortSignal.any` that has a listener lives as long as the caller's signal.
   const controller = new AbortController();
-  const abort = (reason: Error): void => controller.abort(reason);
   // This lasts until the release, which thereby stops work that the function has left running.
-  forwardAbort(leadershipSignal, abort);
-  const stopFollowingCaller = forwardAbort(callerSignal, abort);
+  forwardAbort(leadershipSignal, controller);
+  const stopFollowingCaller = forwardAbort(callerSignal, controller);
   try {
-    return await fn({ signal: controller.signal, fencingToken, set });
+    const signal = checkBeforeRead(controller.signal, () => leadershipSignal.aborted);
+    return await fn({ signal, fencingToken, set });
   } finally {
     stopFollowingCaller();
   }
-}
-
-/** Calls `abort` when the source aborts, or now if it has. Returns a function that cancels that. */
-function forwardAbort(source: AbortSignal, abort: (reason: Error) => void): () => void {
-  if (source.aborted) abort(source.reason);
-  return onAbort(source, () => abort(source.reason));
 }
 
 function toLeadership(heldLock: AcquiredLock): api.Leadership {

@@ -5,6 +5,7 @@
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { isAwaitedBy } from '../../common/lib/async/await-chain.js';
 import type { Time } from '../../common/lib/environment.js';
 import { sleep, withTimeout } from '../../common/lib/time/timeout.js';
 import { clientClosedError } from '../core/errors.js';
@@ -29,6 +30,8 @@ export class Holders {
   readonly handovers: Handovers;
   readonly #time: Time;
   readonly #functions = new Set<Holder>();
+  /** The async function that awaits each of them. */
+  readonly #calls = new WeakMap<Holder, () => Promise<unknown>>();
   /** The locks that the application releases itself. */
   readonly #handles = new Set<Holder>();
   readonly #count = new ObservableValue(0);
@@ -37,6 +40,8 @@ export class Holders {
   /** The functions from which the running code was called, outermost first. */
   readonly #callers = new AsyncLocalStorage<readonly Holder[]>();
   #hasInterruptedJob = false;
+  #isWaiting = true;
+  #finishClose: (() => Promise<void>) | undefined;
 
   constructor(time: Time) {
     this.#time = time;
@@ -61,11 +66,19 @@ export class Holders {
   async run<T>(holder: Holder, fn: () => T | Promise<T>): Promise<T> {
     this.stopSignal.throwIfAborted();
     const remove = this.#add(this.#functions, holder);
+    const call = async (): Promise<T> => await fn();
+    this.#calls.set(holder, call);
     try {
-      return await this.#callers.run([...this.getCallers(), holder], fn);
+      return await this.#callers.run([...this.getCallers(), holder], call);
     } finally {
       remove();
+      if (this.#finishClose !== undefined && !this.hasFunctions) await this.#runFinishClose();
     }
+  }
+
+  /** Returns true if the holder's function is known to await the calling async function. */
+  isAwaitedBy(holder: Holder): boolean {
+    return isAwaitedBy(this.#calls.get(holder)!);
   }
 
   /** Like `run`, for a function whose return normally means that its work is complete. */
@@ -106,9 +119,27 @@ export class Holders {
     return { hasRunningFunctions: this.hasFunctions, hasInterruptedLocks };
   }
 
-  /** Makes the deadline of `stop` pass now. */
+  /**
+   * Leaves the last step of a close to the function that returns last, whose `run` waits for it.
+   * Returns false if there is no function to wait for.
+   */
+  deferClose(finishClose: () => Promise<void>): boolean {
+    if (this.hasFunctions && this.#isWaiting) this.#finishClose = finishClose;
+    return this.#finishClose !== undefined;
+  }
+
+  /** Makes a running or later close go on without the functions. */
   stopWaiting(): void {
-    this.#count.close(-1);
+    this.#isWaiting = false;
+    this.#count.close(this.#count.value);
+    void this.#runFinishClose();
+  }
+
+  /** The timer keeps the process alive, which the closed client no longer does. */
+  async #runFinishClose(): Promise<void> {
+    const finished = this.#finishClose?.();
+    this.#finishClose = undefined;
+    if (finished !== undefined) await withTimeout(this.#time, RELEASE_WAIT_MS_MAX, finished);
   }
 
   /** Records that the servers have shut down after a signal. The application may close later. */

@@ -58,6 +58,7 @@ class LocalQueue {
   #joinCount = 0;
   #isAdvancing = false;
   #hasChanged = false;
+  #isBlocked = false;
 
   constructor(session: Session, config: QueueConfig, time: Time, onUnused: () => void) {
     this.#session = session;
@@ -69,6 +70,11 @@ class LocalQueue {
       findOwnNode: (createRevision) => this.#nodes.get(createRevision),
       onChange: () => void this.#advance(),
     });
+  }
+
+  /** True if the waiters are known to wait for a holder, and not for a response. */
+  get isBlocked(): boolean {
+    return this.#isBlocked && this.#session.state === 'CONNECTED';
   }
 
   /** Creates a node at the back of the queue. The caller must call its `leave`. */
@@ -133,6 +139,7 @@ class LocalQueue {
           this.#blockers.addHolder(first.node);
           first.settle();
         } else if (!this.#hasChanged) {
+          this.#isBlocked = true;
           first.onBlocked();
           this.#rejectTryLocks();
         }
@@ -141,7 +148,10 @@ class LocalQueue {
         first.settle(error);
       }
     }
-    if (this.#waiters.length === 0) this.#blockers[Symbol.dispose]();
+    if (this.#waiters.length === 0) {
+      this.#isBlocked = false;
+      this.#blockers[Symbol.dispose]();
+    }
     this.#isAdvancing = false;
   }
 
@@ -194,6 +204,6 @@ class LocalQueue {
   }
 }
 
-export function alreadyHeldError(path: string): RollcallError {
-  return new RollcallError('TIMEOUT', `${path} is held by another client`);
+export function alreadyHeldError(path: string, holder = 'another client'): RollcallError {
+  return new RollcallError('TIMEOUT', `${path} is held by ${holder}`, { reason: 'LOCK_HELD' });
 }

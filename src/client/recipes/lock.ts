@@ -3,21 +3,28 @@
  * and not reentrant.
  */
 
-import { formatQueuePrefix } from '../../common/model/wait-queue.js';
+import { formatQueuePrefix, type QueueRole } from '../../common/model/wait-queue.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { checkFunction, checkOptions } from '../core/validate-arguments.js';
 import type { Lock, LockOptions, Semaphore } from '../types.js';
-import { type AcquiredLock, acquire } from './acquire.js';
-import type { QueueConfig } from './blockers.js';
-import type { QueueNode } from './queue-node.js';
+import { type AcquiredLock, acquire, type WaitOptions } from './acquire.js';
+import { runOncePer } from './periodic-run.js';
+import { type QueueNode, rejectIfLost } from './queue-node.js';
 import type { RecipeDeps } from './shared-session.js';
 
 export function createLock(deps: RecipeDeps, path: string): Lock {
-  const config = { path, prefix: formatQueuePrefix({ kind: 'lock', limit: 1 }), limit: 1 };
-  return createLockMethods(deps, config, ({ signal, createRevision }) => ({
+  const waitOptions = createWaitOptions(deps, path, { kind: 'lock', limit: 1 });
+  const toHandle = ({ signal, createRevision }: QueueNode) => ({
     signal,
     fencingToken: createRevision,
-  }));
+  });
+  const periodicMethods: Pick<Lock, 'runOncePer'> = {
+    async runOncePer(periodMs, fn, options = {}) {
+      checkFunction('fn', fn);
+      return runOncePer({ deps, waitOptions, periodMs, fn: (node) => fn(toHandle(node)) }, options);
+    },
+  };
+  return Object.assign(createLockMethods(deps, waitOptions, toHandle), periodicMethods);
 }
 
 /**
@@ -25,9 +32,15 @@ export function createLock(deps: RecipeDeps, path: string): Lock {
  * token, because concurrent holders would have different ones.
  */
 export function createSemaphore(deps: RecipeDeps, path: string, limit: number): Semaphore {
-  const config = { path, prefix: formatQueuePrefix({ kind: 'semaphore', limit }), limit };
-  const methods = createLockMethods(deps, config, ({ signal }) => ({ signal }));
+  const waitOptions = createWaitOptions(deps, path, { kind: 'semaphore', limit });
+  const methods = createLockMethods(deps, waitOptions, ({ signal }) => ({ signal }));
   return Object.assign(methods, { limit });
+}
+
+function createWaitOptions({ log, label }: RecipeDeps, path: string, role: QueueRole): WaitOptions {
+  const authErrors = new AuthErrorTracker(log, { path });
+  const prefix = formatQueuePrefix(role);
+  return { path, prefix, limit: role.limit, data: label, authErrors, marksRelease: true };
 }
 
 /**
@@ -36,12 +49,10 @@ export function createSemaphore(deps: RecipeDeps, path: string, limit: number): 
  */
 function createLockMethods<Handle extends object>(
   deps: RecipeDeps,
-  config: QueueConfig,
+  waitOptions: WaitOptions,
   toHandle: (queueNode: QueueNode) => Handle,
 ) {
-  const { path } = config;
-  const authErrors = new AuthErrorTracker(deps.log, { path });
-  const waitOptions = { ...config, data: deps.label, authErrors, marksRelease: true };
+  const { path, authErrors } = waitOptions;
   const acquireLock = (options: LockOptions): Promise<AcquiredLock> => {
     checkOptions('lock', options);
     return acquire(deps, waitOptions, options);
@@ -60,13 +71,7 @@ function createLockMethods<Handle extends object>(
       checkFunction('fn', fn);
       const acquiredLock = await acquireLock(options);
       const { queueNode } = acquiredLock;
-      try {
-        return await deps.holders.runJob(queueNode, () => fn(toHandle(queueNode)));
-      } finally {
-        // A failed release is only logged, so that it does not mask the callback's result.
-        await acquiredLock.releaseQuietly();
-        if (deps.holders.stopSignal.aborted) await deps.holders.waitUntilClosed();
-      }
+      return acquiredLock.run(() => rejectIfLost(queueNode, () => fn(toHandle(queueNode))));
     },
   };
 }

@@ -14,6 +14,7 @@ import {
   ignoreErrorCodes,
   isRetryable,
   isRollcallError,
+  messageWithoutCode,
   RollcallError,
 } from '../../common/model/errors.js';
 import type { Cause } from '../../common/model/event.js';
@@ -30,6 +31,8 @@ const SESSION_END_CAUSES: readonly Cause[] = ['close', 'expiry', 'grace', 'revok
 export class QueueNode {
   readonly path: string;
   readonly createRevision: number;
+  /** By the leader's clock, in Unix milliseconds. */
+  readonly createTime: number;
   readonly session: Session;
   /** True until the node is released, its deletion is observed or the watch fails. */
   isWatched = true;
@@ -39,17 +42,19 @@ export class QueueNode {
   readonly #time: Time;
   readonly #onLeft: (() => void) | undefined;
   #leavePromise: Promise<void> | undefined;
+  #lossError: Error | undefined;
 
   /** `onLeft` is called when `leave` has settled. */
   constructor(
     session: Session,
-    { path, stat: { createRevision }, revision }: CreateResult,
+    { path, stat: { createRevision, createTime }, revision }: CreateResult,
     { time, onLeft }: { readonly time: Time; readonly onLeft?: () => void },
   ) {
     this.#time = time;
     this.#onLeft = onLeft;
     this.path = path;
     this.createRevision = createRevision;
+    this.createTime = createTime;
     this.session = session;
     this.#watch = onceDeleted(
       session,
@@ -61,12 +66,13 @@ export class QueueNode {
         onDeleted: (deletion) => {
           this.isWatched = false;
           this.#notifyDeleted(deletion);
-          if (!this.signal.aborted) this.abort(nodeDeletedError(path, deletion.cause));
+          if (this.#leavePromise === undefined) this.#lose(nodeDeletedError(path, deletion.cause));
         },
         onEnd: (error) => {
           this.isWatched = false;
           for (const listener of [...this.#listeners]) listener.onEnd(error);
-          this.abort(error ?? clientClosedError());
+          if (error === undefined) this.abort(clientClosedError());
+          else this.#lose(error);
         },
       },
     );
@@ -75,6 +81,13 @@ export class QueueNode {
   /** Aborts, with the reason, when the node is deleted, may have been deleted, or is given up. */
   get signal(): AbortSignal {
     return this.#endSignal.signal;
+  }
+
+  /** Why the node was taken from this client, also after `signal` has aborted for another reason. */
+  get lossError(): Error | undefined {
+    // Reading the state checks the clock.
+    void this.session.state;
+    return this.#lossError;
   }
 
   /** Aborts `signal`, but keeps the node until `leave` is called. */
@@ -120,6 +133,11 @@ export class QueueNode {
     return this.#leavePromise;
   }
 
+  #lose(error: Error): void {
+    this.#lossError = error;
+    this.abort(error);
+  }
+
   /** Returns false if the watch had ended before. */
   #stopWatch(): boolean {
     if (!this.isWatched) return false;
@@ -131,6 +149,18 @@ export class QueueNode {
   #notifyDeleted(deletion: Deletion): void {
     for (const listener of [...this.#listeners]) listener.onDeleted(deletion);
   }
+}
+
+/**
+ * Runs a function under the node's lock. One that has lost the lock may have returned early, because
+ * its signal aborted, so the loss replaces its result.
+ */
+export async function rejectIfLost<T>(node: QueueNode, fn: () => Promise<T>): Promise<T> {
+  const result = await fn();
+  const cause = node.lossError;
+  if (!isRollcallError(cause)) return result;
+  const text = `${parentPath(node.path)} was lost while its function ran, so its work may be incomplete: ${messageWithoutCode(cause)}`;
+  throw new RollcallError(cause.code, text, { reason: 'LOCK_LOST', outcome: 'unknown', cause });
 }
 
 export function nodeDeletedError(path: string, cause?: Cause): RollcallError {

@@ -20,6 +20,8 @@ export interface SharedSessionDeps {
   readonly time: Time;
   /** Opens a session that has no disconnect grace period and is closed with the client. */
   readonly open: () => Promise<Session>;
+  /** Called when the last session has closed. The next user opens a new one. */
+  readonly onIdle?: () => void;
 }
 
 /**
@@ -58,9 +60,10 @@ export class SharedSession {
     const release = (): void => {
       this.#userCount--;
       if (--sessionRef.users > 0) return;
-      sessionRef.cancelClose = this.#deps.time.after(SESSION_LINGER_MS, () => {
+      sessionRef.cancelClose = this.#deps.time.after(SESSION_LINGER_MS, async () => {
         this.#clearIfCurrent(sessionRef);
-        void session?.close();
+        await session?.close();
+        if (this.#current === undefined && !this.isInUse) this.#deps.onIdle?.();
       });
     };
     try {

@@ -49,13 +49,6 @@ export const MAX_TIMEOUT = { timeoutMs: REQUEST_TIMEOUT_MS_MAX } as const;
 /** The first page of a scan is small, because the scan may skip most of the queue. */
 const FIRST_PAGE_NODES = 8;
 
-/** Returns the name prefix of the numbered nodes of one kind, such as `lock`. */
-export function formatPrefix(kind: string): string {
-  return `${kind}-seq-`;
-}
-
-export { isQueueNode };
-
 /** Lists all children of a path, following pagination. */
 export async function listAllChildren(
   tree: api.Tree,

@@ -101,6 +101,9 @@ export const ERROR_REASONS = [
   'HOSTNAME_MISMATCH',
   'UNKNOWN_CA',
   'LIMIT_MISMATCH',
+  'LOCK_HELD',
+  'LOCK_LOST',
+  'DEADLOCK',
 ] as const;
 
 /** Distinguishes failures that share an error code but need different fixes. */

@@ -93,6 +93,30 @@ test('a process that no longer holds a lock is ended by the signal at once', asy
   expect(await program.exited).toEqual([null, 'SIGTERM']);
 });
 
+test('a busy process whose last lock has gone is ended by the signal', async () => {
+  const program = await start('computes');
+  program.child.kill('SIGTERM');
+  expect(await program.exited).toEqual([null, 'SIGTERM']);
+});
+
+test('after a synchronous call that outlasts the session, the signal has aborted', async () => {
+  const program = launch('blocks');
+  await program.exited;
+  expect(program.output).toBe('aborted: true\nLOCK_LOST\n');
+});
+
+test('a closed client keeps the lock of a running function beyond the session timeout', async () => {
+  const program = await start('closes');
+  await using _next = await client.lock('/closes').acquire();
+  expect(program.output).toBe('ready\nfinished\n');
+  expect(await program.exited).toEqual([0, null]);
+});
+
+test('a closed client does not keep the process alive for a function that can never end', async () => {
+  const program = await start('closes-and-hangs');
+  expect(await program.exited).toEqual([0, null]);
+});
+
 test('a signal aborts nothing in a process with a handler of its own', async () => {
   const program = await start('handler');
   program.child.kill('SIGTERM');

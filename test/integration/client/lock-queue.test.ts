@@ -188,12 +188,13 @@ test('no standby leads when an operator deletes the election, and all of them re
 test('a late release does not delete the node of another client that has the same name', async () => {
   const path = newPath();
   let next: Awaited<ReturnType<ReturnType<Client['lock']>['acquire']>> | undefined;
-  await createClient()
+  const result = createClient()
     .lock(path)
-    .run(async () => {
-      await admin.delete(path, { recursive: true });
+    .run(async ({ signal }) => {
+      await Promise.all([once(signal, 'abort'), admin.delete(path, { recursive: true })]);
       next = await createClient().lock(path).acquire();
     });
+  await expect(result).rejects.toMatchObject({ reason: 'LOCK_LOST' });
   expect(await listWaiters(admin, path)).toHaveLength(1);
   expect(next!.signal.aborted).toBe(false);
 });

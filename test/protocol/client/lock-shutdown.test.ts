@@ -61,6 +61,20 @@ test('close() returns without releasing the lock of a function that outlasts the
   expect(await listWaiters(observer, '/outlasts')).toHaveLength(1);
 });
 
+test('a function that outlasts the deadline keeps its session, and releases when it returns', async () => {
+  const client = cluster.connect({ shutdownTimeoutMs: 20 });
+  const step = Promise.withResolvers<string>();
+  const { outcome } = await start('lock', client, '/late', () => step.promise);
+  await client.close();
+  await expect(client.get('/')).rejects.toEqual(errorWith('CLOSED'));
+  expect(client.describe().sessions).toContainEqual(
+    expect.objectContaining({ state: 'CONNECTED' }),
+  );
+  step.resolve('done');
+  expect(await outcome).toBe('done');
+  expect(await listWaiters(observer, '/late')).toEqual([]);
+});
+
 test('close() inside the function does not wait for it, and does not release under it', async () => {
   const client = cluster.connect({ shutdownTimeoutMs: 600_000 });
   const waiterCount = await client.lock('/inside').run(async ({ signal }) => {

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
 
 const [endpoints, path, mode] = process.argv.slice(2);
-const client = connect(endpoints);
+const client = connect(endpoints, mode.startsWith('closes') ? { shutdownTimeoutMs: 100 } : {});
 const lock = client.lock(path);
 const print = (text) => process.stdout.write(`${text}\n`);
 
@@ -41,6 +41,26 @@ if (mode === 'acquire') {
   await lock.run(async () => undefined);
   print('ready');
   setTimeout(() => process.exit(7), 1_500);
+} else if (mode === 'computes') {
+  await lock.run(async () => undefined);
+  while (process.listenerCount('SIGTERM') > 0) await sleep(50);
+  print('ready');
+  for (;;);
+} else if (mode === 'blocks') {
+  const block = ({ signal }) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10_000);
+    print(`aborted: ${signal.aborted}`);
+  };
+  await lock.run(block).catch(({ reason }) => print(reason));
+  await client.close();
+} else if (mode.startsWith('closes')) {
+  // The step outlasts the deadline and the session timeout, or can never end.
+  const step = () => (mode === 'closes' ? sleep(13_000) : new Promise(() => undefined));
+  void lock.run(async () => {
+    await client.close().then(() => print('ready'));
+    await step();
+    print('finished');
+  });
 } else if (mode === 'aborts') {
   await lock.run(({ signal }) => print('ready') && sleep(600_000, undefined, { signal }));
 } else if (mode === 'elects') {

@@ -18,6 +18,7 @@ const FENCED_EXAMPLE = findExample('db.query(');
 const SEMAPHORE_EXAMPLE = findExample('.semaphore(');
 const COUNTER_EXAMPLE = findExample('/counters/');
 const MANUAL_EXAMPLE = findExample('.acquire(');
+const PERIODIC_EXAMPLE = findExample('.runOncePer(');
 const SAVE_SQL = findBlock('docs/guides/locks.md', 'UPDATE', 'sql');
 
 /** Python script that runs a query on SQLite, which ships with Python. */
@@ -83,6 +84,8 @@ test('the lock examples in the locks guide run their work and release the lock',
   for (const text of [PLAIN_EXAMPLE, MANUAL_EXAMPLE, SEMAPHORE_EXAMPLE, SEMAPHORE_EXAMPLE])
     await runExample(text, client, generateReport);
   expect(abortedFlags).toEqual([false, false, false, false]);
+  for (let i = 0; i < 2; i++) await runExample(PERIODIC_EXAMPLE, client, generateReport);
+  expect(abortedFlags).toHaveLength(5);
   const counterRole = await cluster.createPathRole('/counters');
   await runExample(COUNTER_EXAMPLE, await cluster.connectAs(counterRole), generateReport);
   await client.close();
