@@ -4,10 +4,11 @@ import { join } from 'node:path';
 import { npm } from './npm.mjs';
 import { buildIsCurrent, documentsAreCurrent, packagesAreCurrent, root } from './staleness.mjs';
 
-/** Throws unless the running Node.js satisfies `engines.node` in package.json, which is `>=MAJOR`. */
+/** Throws unless the running Node.js satisfies `engines.node` in package.json: `>=MAJOR.MINOR`. */
 function checkNode() {
   const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  if (Number.parseInt(process.versions.node, 10) >= Number(engines.node.slice('>='.length))) return;
+  const minimum = engines.node.slice('>='.length);
+  if (process.versions.node.localeCompare(minimum, 'en', { numeric: true }) >= 0) return;
   throw new Error(
     `Rollcall requires Node.js ${engines.node}, but this is ${process.versions.node}`,
   );
