@@ -530,7 +530,8 @@ export interface RunOptions<T = unknown> extends PickOptions {
   readonly attemptTimeoutMs?: number | undefined;
   /**
    * If true, the request is safe to repeat, so any failure is retried on another instance.
-   * Otherwise a call is retried only if it could not connect to its instance, and sent it nothing.
+   * Otherwise a call is retried only if it could not connect to its instance or its HTTP/2 stream
+   * was refused, and nothing else was sent to the instance.
    */
   readonly idempotent?: boolean | undefined;
   /**

@@ -6,7 +6,8 @@
  * A queue may run a request in the context of another attempt, or in none. So only the first request of
  * a context is known to be its own. Any other may belong to each attempt at the same server.
  *
- * A program that never calls `run` has no subscription.
+ * Other protocols are left to `SocketObserver`. A program that never calls `run` has no subscription
+ * to requests.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
@@ -17,6 +18,8 @@ import { formatHostPort } from '../../common/lib/net/address.js';
 import { IS_BUN, IS_DENO } from '../../common/lib/runtime.js';
 import { hasPort, isSameHost } from '../../common/model/connect-target.js';
 import type { Instance } from '../../common/model/instance.js';
+import { detectRefusedStreams, wasStreamRefused } from './refused-streams.js';
+import { markAsHttp, markAsUpgraded, SocketObserver } from './socket-observer.js';
 
 interface Target {
   readonly host: string;
@@ -35,7 +38,8 @@ interface ServerAttempts {
 /** Receives the progress of one request. */
 interface RequestListener {
   onSent(): void;
-  onFailed(): void;
+  /** `isRefused`: the server has declared that it did not process the request. */
+  onFailed(isRefused: boolean): void;
   onResponse(status: number): void;
 }
 
@@ -47,7 +51,7 @@ const attemptsByServer = new Map<string, ServerAttempts>();
 let isSubscribed = false;
 
 export class RequestObserver {
-  /** True if a request to the instance has failed. Unless `hasSent`, it found no connection. */
+  /** True if a request to the instance has failed. Unless `hasSent`, it was not processed. */
   hasFailed = false;
   /** The first 5xx status from the instance, or else the latest status. */
   status: number | undefined;
@@ -55,7 +59,10 @@ export class RequestObserver {
   readonly #serverKey: string;
   #server: ServerAttempts | undefined;
   #ambiguousSendsAtStart = 0;
-  #hasSent = false;
+  /** The requests that were sent to the instance, and not refused. */
+  #sentCount = 0;
+  #hasOthersSent = false;
+  #sockets: SocketObserver | undefined;
   #onResponse: (() => void) | undefined;
   /** The attempt of another `run` from whose function this one was called. */
   #parent: RequestObserver | undefined;
@@ -68,9 +75,9 @@ export class RequestObserver {
     this.#onResponse = onResponse;
   }
 
-  /** True if a request of this attempt may have been written to the instance. */
+  /** True if the instance may have processed anything of this attempt. It is valid after `end`. */
   get hasSent(): boolean {
-    return this.#hasSent || (this.#server?.ambiguousSends ?? 0) > this.#ambiguousSendsAtStart;
+    return this.#sentCount > 0 || this.#hasOthersSent;
   }
 
   /** Attributes a new request. Returns undefined if it concerns no attempt. */
@@ -82,12 +89,17 @@ export class RequestObserver {
     const isFirst = owner !== undefined && server!.withoutRequest.delete(owner);
     const [oldest] = owner === undefined && server !== undefined ? server.withoutRequest : [];
     if (oldest !== undefined) server!.withoutRequest.delete(oldest);
+    let senders: readonly RequestObserver[] | undefined;
     return {
       onSent: () => {
         if (server !== undefined && !isFirst) server.ambiguousSends++;
-        inContext?.onSent(target);
+        senders ??= inContext?.onSent(target);
       },
-      onFailed: () => inContext?.onFailed(target),
+      onFailed: (isRefused) => {
+        if (isRefused) for (const sender of senders ?? []) sender.#sentCount--;
+        senders = undefined;
+        inContext?.onFailed(target);
+      },
       onResponse: (status) => (oldest ?? inContext)?.onResponse(target, status),
     };
   }
@@ -110,6 +122,7 @@ export class RequestObserver {
     server.withoutRequest.add(this);
     this.#server = server;
     this.#ambiguousSendsAtStart = server.ambiguousSends;
+    this.#sockets = new SocketObserver(this.#instance);
     this.#parent = storage.getStore();
     return storage.run(this, fn);
   }
@@ -117,15 +130,19 @@ export class RequestObserver {
   /** Sockets and timers can retain an observer for any time, so it drops its references. */
   end(): void {
     const server = this.#server!;
-    this.#hasSent = this.hasSent;
-    this.#onResponse = this.#parent = this.#server = undefined;
+    const hasWritten = this.#sockets!.end();
+    this.#hasOthersSent = hasWritten || server.ambiguousSends > this.#ambiguousSendsAtStart;
+    this.#onResponse = this.#parent = this.#server = this.#sockets = undefined;
     server.withoutRequest.delete(this);
     if (--server.count === 0) attemptsByServer.delete(this.#serverKey);
   }
 
-  onSent(target: Target): void {
-    if (this.#isInstance(target)) this.#hasSent = true;
-    this.#parent?.onSent(target);
+  /** Returns the attempts, of this one and its parents, to whose instance the request was sent. */
+  onSent(target: Target): RequestObserver[] {
+    const senders = this.#parent?.onSent(target) ?? [];
+    if (!this.#isInstance(target)) return senders;
+    this.#sentCount++;
+    return [...senders, this];
   }
 
   onFailed(target: Target): void {
@@ -166,14 +183,21 @@ function parseTarget(url: string, path?: string): Target {
 
 function subscribeToRequests(): void {
   isSubscribed = true;
+  detectRefusedStreams();
   subscribeToUndici();
   subscribeToNodeHttp();
-  subscribeToSockets();
   if (IS_BUN || IS_DENO) wrapGlobalFetch();
 }
 
 interface UndiciMessage {
-  readonly request: { readonly origin: string | URL; readonly path: string };
+  readonly request: {
+    readonly origin: string | URL;
+    readonly path: string;
+    readonly method: string;
+    readonly upgrade: string | null;
+  };
+  readonly socket: Socket;
+  readonly error: unknown;
   readonly response: { readonly statusCode: number };
 }
 
@@ -187,28 +211,18 @@ function subscribeToUndici(): void {
     const listener = RequestObserver.onRequest(parseTarget(String(request.origin), request.path));
     if (listener !== undefined) requests.set(request, listener);
   });
-  on('client:sendHeaders', ({ request }) => requests.get(request)?.onSent());
+  on('client:connected', ({ socket }) => markAsHttp(socket));
+  on('client:sendHeaders', ({ request, socket }) => {
+    if (request.upgrade || request.method === 'CONNECT') markAsUpgraded(socket);
+    else markAsHttp(socket);
+    requests.get(request)?.onSent();
+  });
   on('request:headers', ({ request, response }) =>
     requests.get(request)?.onResponse(response.statusCode),
   );
-  on('request:error', ({ request }) => requests.get(request)?.onFailed());
-}
-
-/** A connection that the function has opened to its instance may have carried any protocol. */
-function subscribeToSockets(): void {
-  subscribe('net.client.socket', (message) => {
-    const { socket } = message as { readonly socket: Socket };
-    const observer = storage.getStore();
-    if (observer === undefined) return;
-    let name: string | undefined;
-    socket.once('lookup', (_error, _address, _family, host) => {
-      name = host;
-    });
-    socket.once('connect', () => {
-      const { remoteAddress = '', remotePort: port } = socket;
-      observer.onSent({ host: name ?? remoteAddress, port, path: '' });
-    });
-  });
+  on('request:error', ({ request, error }) =>
+    requests.get(request)?.onFailed(wasStreamRefused(error)),
+  );
 }
 
 interface NodeMessage {
@@ -216,20 +230,24 @@ interface NodeMessage {
   readonly response: IncomingMessage;
 }
 
-/** A request starts when its body ends, which may be in another context or after the response. */
+/** A request counts as sent once it has a connection, even if its body never ends. */
 function subscribeToNodeHttp(): void {
   const listeners = new WeakMap<ClientRequest, RequestListener | undefined>();
-  subscribe('http.client.request.start', (message) => {
+  subscribe('http.client.request.created', (message) => {
     const { request } = message as NodeMessage;
-    if (attemptsByServer.size === 0) return;
     const inContext = bindAsyncContext(() => {
+      if (attemptsByServer.size === 0) return;
       const listener = RequestObserver.onRequest(getNodeTarget(request));
       listeners.set(request, listener);
       listener?.onSent();
     });
     // The port is known only once the socket has connected.
-    const onSocket = (socket: Socket): unknown =>
-      socket.pending ? socket.once('connect', inContext) : inContext();
+    const onSocket = (socket: Socket): void => {
+      if (mayUpgrade(request)) markAsUpgraded(socket);
+      else markAsHttp(socket);
+      if (socket.pending) socket.once('connect', inContext);
+      else inContext();
+    };
     if (request.socket) onSocket(request.socket);
     else request.once('socket', onSocket);
   });
@@ -239,6 +257,11 @@ function subscribeToNodeHttp(): void {
     if (listeners.has(request)) listeners.get(request)?.onResponse(status);
     else storage.getStore()?.onResponse(getNodeTarget(request), status);
   });
+}
+
+/** Node.js detaches a socket only for a listener, and otherwise closes it. */
+function mayUpgrade(request: ClientRequest): boolean {
+  return request.listenerCount('upgrade') + request.listenerCount('connect') > 0;
 }
 
 /** A request to a forward proxy has its URL as its path. */
@@ -252,6 +275,8 @@ function wrapGlobalFetch(): void {
     const observer = storage.getStore();
     const result: Promise<Response> = Reflect.apply(original, self, args);
     if (observer === undefined) return result;
+    // No error of Deno shows that a request was not sent.
+    if (IS_DENO) observer.onSent(parseTarget(String(Object(args[0]).url ?? args[0])));
     return Promise.resolve(result).then((response) => {
       // A test's replacement for `fetch` may return anything.
       if (response instanceof Response)

@@ -26,7 +26,9 @@ import {
   checkTimeout,
 } from '../core/validate-arguments.js';
 import type { AcquireOptions, CallResult, PickHandle, RunContext, RunOptions } from '../types.js';
+import { wasOnlyStreamRefused } from './refused-streams.js';
 import { RequestObserver } from './request-observer.js';
+import { TriedInstances } from './tried-instances.js';
 import { wasNeverSent } from './unsent-proof.js';
 
 /**
@@ -83,8 +85,8 @@ class RetryingCall<T> {
   readonly #fn: RunFunction<T>;
   readonly #options: RunOptions<T>;
   readonly #deadline: CallDeadline;
-  readonly #tried: Instance[] = [];
-  /** Number of attempts that failed with a refused connection. */
+  readonly #tried = new TriedInstances();
+  /** Number of attempts that failed with a refused connection or stream. */
   #refusedCount = 0;
 
   constructor(deps: RetryingCallDeps, fn: RunFunction<T>, options: RunOptions<T>) {
@@ -146,8 +148,9 @@ class RetryingCall<T> {
   }
 
   /**
-   * Classifies a failed attempt. An early abort and local resource limits do not count against the
-   * instance. A timeout does, and so does a 5xx `status`, whatever the function has made of it.
+   * Classifies a failed attempt. An early abort, a refused stream and local resource limits do not
+   * count against the instance. A timeout does, and so does a 5xx `status`, whatever the function
+   * has made of it.
    */
   #classifyError(error: unknown, pickHandle: PickHandle, status = 0): CallResult {
     const { isFailure, isFailureResponse } = this.#options;
@@ -155,7 +158,7 @@ class RetryingCall<T> {
     if (this.#deadline.wasCancelled) return pickHandle.classifyAbort();
     if (this.#deadline.signal.aborted) return 'error';
     if (wasAborted(error)) return pickHandle.classifyAbort();
-    return classifyError(error, isFailure);
+    return wasOnlyStreamRefused(error) ? 'cancelled' : classifyError(error, isFailure);
   }
 
   /**
@@ -168,20 +171,21 @@ class RetryingCall<T> {
     attempt: number,
   ): Promise<PickHandle | undefined> {
     const isResourceLimit = findResourceLimitHint(error) !== undefined;
+    const isStreamRefused = wasOnlyStreamRefused(error);
     if (isResourceLimit) appendResourceLimitHint(error);
     try {
       const isUnsent = await this.#deadline.race(wasNeverSent(instance, error, requests));
       const isRefused = isUnsent && !isResourceLimit;
       if (isRefused) this.#refusedCount++;
-      this.#tried.push(
-        instance,
-        ...((isRefused && this.#deps.listAtSameAddress?.(instance)) || []),
-      );
+      this.#tried.add(instance, isStreamRefused);
+      if (isRefused && !isStreamRefused)
+        for (const other of this.#deps.listAtSameAddress?.(instance) ?? []) this.#tried.add(other);
       const attempts = { made: attempt, refused: this.#refusedCount };
       if (wasLastAttempt(this.#deps.maxAttempts, attempts)) return undefined;
       // A late abort counts as a failure, but its caller no longer wants a response.
       const hasFailed = result === 'error' && !wasAborted(error);
-      const mayRepeat = this.#options.idempotent === true && (hasFailed || isResourceLimit);
+      const mayRepeat =
+        this.#options.idempotent === true && (hasFailed || isResourceLimit || isStreamRefused);
       if (!mayRepeat && !isUnsent) return undefined;
       if (isResourceLimit)
         await sleep(this.#deps.time, RESOURCE_LIMIT_BACKOFF_MS * attempt, this.#deadline.signal);
@@ -199,7 +203,10 @@ class RetryingCall<T> {
   #acquire(attempt: number, repeated = false): PickHandle | Promise<PickHandle> {
     this.#deadline.signal.throwIfAborted();
     const { exclude, key, role, tags } = this.#options;
-    const pick = this.#deps.acquire({ exclude, key, role, tags, attempt, repeated }, this.#tried);
+    const pick = this.#deps.acquire(
+      { exclude, key, role, tags, attempt, repeated },
+      this.#tried.excluded,
+    );
     if (!(pick instanceof Promise)) return pick;
     return this.#deadline.race(pick).then(() => this.#acquire(attempt));
   }

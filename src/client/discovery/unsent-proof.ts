@@ -12,6 +12,7 @@ import {
   wasConnectFailure,
 } from '../../common/model/error-classification.js';
 import type { Instance } from '../../common/model/instance.js';
+import { wasStreamRefused } from './refused-streams.js';
 import type { RequestObserver } from './request-observer.js';
 
 export async function wasNeverSent(
@@ -19,6 +20,7 @@ export async function wasNeverSent(
   error: unknown,
   requests: Pick<RequestObserver, 'hasSent' | 'hasFailed'>,
 ): Promise<boolean> {
+  if (wasStreamRefused(error)) return requests.hasFailed && !requests.hasSent;
   if (!wasConnectFailure(error) && findResourceLimitHint(error) === undefined) return false;
   const isFromInstance = requests.hasFailed || (await namesInstance(error, instance));
   return isFromInstance && !requests.hasSent;

@@ -19,6 +19,7 @@ export function isSameHost(a: string, b: string): boolean {
   return a === b || normalizeHost(a) === normalizeHost(b);
 }
 
-function normalizeHost(host: string): string {
+/** Returns the same text for all notations of a host name or an IP address. */
+export function normalizeHost(host: string): string {
   return parseIp(host)?.join('.') ?? host.toLowerCase();
 }

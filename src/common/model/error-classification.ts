@@ -318,6 +318,11 @@ function tryRead<T>(fields: Fields, read: FieldReader<T>): T | undefined {
   }
 }
 
+/** Returns whether the error, or one of its causes, passes the test. */
+export function hasCause(error: unknown, test: (cause: object) => boolean): boolean {
+  return matchesErrorChain(error, test);
+}
+
 function matchesErrorChain(error: unknown, test: (fields: Fields) => boolean): boolean {
   return findInErrorChain(error, (fields) => test(fields) || undefined) !== undefined;
 }

@@ -34,6 +34,7 @@ const PACKAGES = [
 const BUN = 'node_modules/@oven/bun-linux-x64/bin/bun';
 const DENO = 'node_modules/@deno/linux-x64-glibc/deno';
 const NEXT = 'node_modules/next/dist/bin/next';
+const UPLOAD_MIB = 200;
 const FILES = {
   'package.json': '{ "name": "user", "private": true, "type": "module" }',
   'run.mjs': `import { connect } from 'rollcall';
@@ -63,6 +64,42 @@ const FILES = {
     view.watchCalls(({ result }) => console.log(result));
     for (const path of ['500', '303'])
       await view.run(async ({ url }) => (await fetch(new URL(path, url), { method: 'POST' })).text()).catch(() => {});
+    await client.close();`,
+  'upload.mjs': `import { connect } from 'rollcall';
+    import { createFetch } from 'rollcall/http';
+    import { readFileSync } from 'node:fs';
+    const client = connect({ timeoutMs: 30_000 });
+    const view = await client.discover('store').ready();
+    const [method, kind] = process.argv.slice(2);
+    const [send, url] = method === 'fetch' ? [fetch, view.instances[0].url] : [createFetch(view), 'http://store/'];
+    const part = new Uint8Array(2 ** 20).fill(1);
+    let count = 0;
+    const body = {
+      bytes: () => new Uint8Array(${UPLOAD_MIB} * 2 ** 20).fill(1),
+      blob: () => new Blob(Array(${UPLOAD_MIB}).fill(part)),
+      stream: () => new ReadableStream({ pull: (it) => count++ < ${UPLOAD_MIB} ? it.enqueue(part.slice()) : it.close() }),
+    }[kind]();
+    const received = await (await send(new Request(url, { method: 'POST', body, duplex: 'half' }))).text();
+    const peakMib = /VmHWM:\\s*(\\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))[1] / 1024;
+    console.log(JSON.stringify({ received, peakMib }));
+    await client.close();`,
+  'pool.mjs': `import { once } from 'node:events';
+    import net from 'node:net';
+    import { connect } from 'rollcall';
+    const client = connect({ timeoutMs: 30_000 });
+    const view = await client.discover('ledger').ready({ min: 2 });
+    const open = async ({ port, address }) => {
+      const socket = net.connect(port, address);
+      await once(socket, 'connect');
+      return socket.unref();
+    };
+    const pool = new Map();
+    for (const instance of view.instances) pool.set(instance.port, await open(instance));
+    await view.run(async (instance) => {
+      pool.get(instance.port).write('GET / HTTP/1.1\\r\\nhost: a\\r\\n\\r\\n');
+      await once(pool.get(instance.port), 'data');
+      await open(instance);
+    }).catch(({ code }) => console.log(code));
     await client.close();`,
   'global.mjs': `const { createDispatcher } = await import('rollcall/http');
     const client = (await import('rollcall')).connect({ timeoutMs: 30_000 });
@@ -163,6 +200,42 @@ describe.each(Object.keys(RUNTIMES) as Runtime[])('on %s', (runtime) => {
       }
     });
     expect({ output, received }).toEqual({ output: 'error\nerror\n', received: ['/500', '/303'] });
+  });
+
+  test.each(['bytes', 'blob', 'stream'])(
+    'a large Request with %s arrives as with fetch, and takes at most one more copy',
+    async (kind) => {
+      const upload = async (method: string) =>
+        JSON.parse(
+          await run(runtime, ['upload.mjs', method, kind], async ({ client }) => {
+            const server = await startServer('', async (request, response) => {
+              const bytes = await request.reduce((sum, { length }) => sum + length, 0);
+              response.end(`${bytes} ${request.headers['content-length']}`);
+            });
+            onTestFinished(() => server.crash());
+            await client.register('store', server.port);
+          }),
+        );
+      const [plain, balanced] = [await upload('fetch'), await upload('createFetch')];
+      expect(balanced.received).toBe(plain.received);
+      expect(balanced.peakMib).toBeLessThan(plain.peakMib + 1.25 * UPLOAD_MIB);
+    },
+  );
+
+  test('run does not repeat work on a pooled TCP connection', async () => {
+    let receivedCount = 0;
+    const output = await run(runtime, ['pool.mjs'], async ({ client }) => {
+      for (let i = 0; i < 2; i++) {
+        const server = await startServer('', (_, response) => {
+          receivedCount++;
+          server.server.close();
+          response.end();
+        });
+        onTestFinished(() => server.crash());
+        await client.register('ledger', server.port);
+      }
+    });
+    expect({ output, receivedCount }).toEqual({ output: 'ECONNREFUSED\n', receivedCount: 1 });
   });
 
   test.each(['createFetch', 'run'])(

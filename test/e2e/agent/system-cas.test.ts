@@ -1,5 +1,5 @@
 /** Tests that a server with a certificate of a CA in the system's store is checked and called. */
-import { createServer } from 'node:https';
+import { createSecureServer } from 'node:http2';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { HealthImplementation } from 'grpc-health-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -14,7 +14,9 @@ test("the agent's HTTPS and gRPC checks, its proxy and `rollcall call` trust the
   using dir = new CertificateDir();
   const company = createAuthority('root').createIntermediate('company');
   const { certificate: cert, key } = company.issue('localhost');
-  const port = await listen(createServer({ cert, key }, (_, response) => response.end('hello')));
+  // The server prefers HTTP/2, which the checks, the proxy and the command must not offer.
+  const server = createSecureServer({ cert, key, allowHTTP1: true });
+  const port = await listen(server.on('request', (_, response) => response.end('hello')));
   const grpcServer = new Server();
   onTestFinished(() => grpcServer.forceShutdown());
   new HealthImplementation({ '': 'SERVING' }).addToServer(grpcServer);

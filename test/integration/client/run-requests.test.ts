@@ -1,8 +1,11 @@
-/** Tests what `run` learns from the HTTP requests that its function sends. */
+/** Tests what `run` learns from the requests and bytes that its function sends. */
+import { once } from 'node:events';
 import http from 'node:http';
+import http2 from 'node:http2';
 import net from 'node:net';
 import { text } from 'node:stream/consumers';
-import { request } from 'undici';
+import * as grpc from '@grpc/grpc-js';
+import { request, upgrade } from 'undici';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { listen, serveHttp } from '../../support/agent/proxy.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
@@ -195,5 +198,154 @@ test('a command over TCP is not repeated when its instance refuses the next conn
     for (const _ of [1, 2]) await text(net.connect(port, address).end('ORDER'));
   });
   await expect(call).rejects.toThrow();
+  expect(executedCount).toBe(1);
+});
+
+const identity = (bytes) => bytes;
+
+function serveHttp2(execute) {
+  return http2.createServer().on('stream', (stream) => {
+    stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true });
+    stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
+    stream.resume().on('end', () => execute(stream.end(Buffer.alloc(5))));
+  });
+}
+const serveCommands = (execute, socket) => socket.on('data', () => execute(socket.write('done')));
+const serveUpgrades = (execute) =>
+  http.createServer().on('upgrade', (_, socket) => {
+    socket.write('HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: db\r\n\r\n');
+    serveCommands(execute, socket);
+  });
+const overSocket = (socket) => ({
+  send: () => {
+    socket.on('error', () => {}).write('ORDER');
+    return once(socket.resume(), 'data');
+  },
+  close: () => socket.destroy(),
+});
+async function connectTcp(port, host) {
+  const socket = net.connect(port, host);
+  await once(socket, 'connect');
+  return overSocket(socket);
+}
+const serveTcp = (execute) => net.createServer((socket) => serveCommands(execute, socket));
+
+/** Each protocol has a server, and a function that opens a connection to it. */
+const PROTOCOLS = {
+  TCP: [serveTcp, ({ address, port }) => connectTcp(port, address)],
+  'TCP to the resolved address': [serveTcp, ({ port }) => connectTcp(port, '127.0.0.1')],
+  'node:http2': [
+    serveHttp2,
+    async ({ url }) => {
+      const session = http2.connect(url).on('error', () => {});
+      await once(session, 'connect');
+      const send = () => text(session.request({ ':method': 'POST' }).end());
+      return { send, close: () => session.destroy() };
+    },
+  ],
+  'grpc-js': [
+    serveHttp2,
+    ({ port }) => {
+      const options = { 'grpc.use_local_subchannel_pool': 1 };
+      const client = new grpc.Client(
+        `127.0.0.1:${port}`,
+        grpc.credentials.createInsecure(),
+        options,
+      );
+      const send = () =>
+        new Promise((resolve, reject) => {
+          const onDone = (error) => (error ? reject(error) : resolve());
+          client.makeUnaryRequest('/a/b', identity, identity, Buffer.alloc(1), onDone);
+        });
+      return { send, close: () => client.close() };
+    },
+  ],
+  'an upgrade of undici': [
+    serveUpgrades,
+    async ({ url }) => overSocket((await upgrade(url, { protocol: 'db' })).socket),
+  ],
+  'an upgrade of node:http': [
+    serveUpgrades,
+    async ({ url }) => {
+      const headers = { connection: 'upgrade', upgrade: 'db' };
+      return overSocket((await once(http.get(url, { headers }), 'upgrade'))[1]);
+    },
+  ],
+};
+
+describe.each(Object.entries(PROTOCOLS))('with a pool of %s', (_, [serve, connect]) => {
+  /** Each server has a pooled connection, and the first has stopped listening. */
+  async function startPool() {
+    const discover = await startServices();
+    const executed = [];
+    const servers = ['stopping', 'live'].map((id) => serve(() => executed.push(id)));
+    const endpoints = [];
+    for (const server of servers)
+      endpoints.push({ address: 'localhost', port: await listen(server) });
+    const { view } = await discover('orders', endpoints);
+    const open = async (instance) => {
+      const connection = await connect(instance);
+      onTestFinished(() => void connection.close());
+      return connection;
+    };
+    const pool = new Map();
+    for (const instance of view.instances) pool.set(instance.port, await open(instance));
+    for (const connection of pool.values()) await connection.send();
+    // `close` of an HTTP/2 server would also end its sessions.
+    net.Server.prototype.close.call(servers[0]);
+    executed.length = 0;
+    const runOnBoth = (fn) => Promise.allSettled(servers.map(() => view.run(fn)));
+    return { executed, pool, open, runOnBoth };
+  }
+
+  test('work on a pooled connection is not repeated when a new one is refused', async () => {
+    const { executed, pool, open, runOnBoth } = await startPool();
+    await runOnBoth(async (instance) => {
+      await pool.get(instance.port).send();
+      await (await open(instance)).send();
+    });
+    expect(executed.sort()).toEqual(['live', 'live', 'stopping']);
+  });
+
+  test('a refused connection is retried if the pooled one was idle', async () => {
+    const { executed, open, runOnBoth } = await startPool();
+    await runOnBoth(async (instance) => (await open(instance)).send());
+    expect(executed).toEqual(['live', 'live']);
+  });
+});
+
+test('an upload that has not ended is not repeated when its instance refuses the next request', async () => {
+  const discover = await startServices();
+  let executedCount = 0;
+  const serve = () => {
+    const server = http.createServer((request, response) => {
+      if (request.method === 'GET') return response.end();
+      net.Server.prototype.close.call(server);
+      request.once('data', () => server.emit('executed', executedCount++));
+    });
+    return server;
+  };
+  const servers = new Map();
+  for (const server of [serve(), serve()]) servers.set(await listen(server), server);
+  const { view } = await discover(
+    'orders',
+    [...servers.keys()].map((port) => ({ port })),
+  );
+  const agent = new http.Agent({ keepAlive: true });
+  onTestFinished(() => agent.destroy());
+  for (const _ of servers)
+    await view.run(({ url }) => {
+      http.get(url, { agent }, (response) => response.resume());
+      return once(agent, 'free');
+    });
+  const call = view.run(async ({ url, port }) => {
+    http
+      .request(url, { method: 'POST', agent })
+      .on('error', () => {})
+      .write('ORDER');
+    await once(servers.get(port), 'executed');
+    await CLIENTS['node:http'](url);
+  });
+  await expect(call).rejects.toMatchObject({ code: 'ECONNREFUSED' });
   expect(executedCount).toBe(1);
 });

@@ -30,6 +30,12 @@ function form() {
   return data;
 }
 
+function largeForm() {
+  const data = form();
+  data.set('large', new Blob(Array(48).fill(CHUNK)));
+  return data;
+}
+
 function withReusedBuffer(call) {
   const buffer = bytes('abc');
   const response = call('/', post(buffer));
@@ -72,8 +78,34 @@ const inputCases = (call) => [
   [
     'the length of a Request with a large Blob',
     () => call(new Request(`${ORIGIN}/length`, post(new Blob(Array(48).fill(CHUNK))))),
-    // Deno does not tell such a body from an endless stream.
-    'Deno' in globalThis ? 'none' : `${LARGE}`,
+    `${LARGE}`,
+  ],
+  [
+    'the length of a Request with a large form',
+    () =>
+      call(new Request(`${ORIGIN}/length`, post(largeForm())))
+        .then((response) => response.text())
+        .then((length) => `${length > LARGE}`),
+    'true',
+  ],
+  [
+    'the length of a large Request that was inspected and cloned',
+    () => {
+      const request = new Request(`${ORIGIN}/length`, post(new Blob(Array(48).fill(CHUNK))));
+      return call(request.body && request.clone());
+    },
+    `${LARGE}`,
+  ],
+  [
+    'the type of a Request with bytes',
+    () => call(new Request(`${ORIGIN}/type`, post(bytes('a')))),
+    'none',
+  ],
+  ['an empty Request', () => call(new Request(`${ORIGIN}/length`, post(new Blob([])))), '0'],
+  [
+    'a Request with a large stream',
+    () => call(new Request(`${ORIGIN}/size`, post(stream(...Array(48).fill(CHUNK))))),
+    `${LARGE}`,
   ],
   ['a Content-Length', () => call('/', post('abc', withLength)), 'POST /api/ abc'],
   [

@@ -8,6 +8,11 @@ import {
   classifyHttpStatus,
 } from '../../../common/model/error-classification.js';
 import { invalidArgument, isTimeout } from '../../../common/model/errors.js';
+import {
+  detectRefusedStreams,
+  wasOnlyStreamRefused,
+  wasStreamRefused,
+} from '../../discovery/refused-streams.js';
 import type { CallResult, PickHandle } from '../../index.js';
 import { rewriteLocationHeaders } from './address.js';
 import { ResponseWait } from './response-wait.js';
@@ -45,6 +50,7 @@ export class Attempt implements Handler {
   constructor(pickHandle: PickHandle, options: AttemptOptions) {
     this.#pickHandle = pickHandle;
     this.#options = options;
+    detectRefusedStreams();
   }
 
   /** Reports an attempt that the caller aborted, or whose timeout expired. */
@@ -116,7 +122,8 @@ export class Attempt implements Handler {
   }
 
   onResponseError(_: Controller, error: Error): void {
-    const failure = { isSent: this.#isSent, error };
+    const isSent = this.#isSent && !wasStreamRefused(error);
+    const failure = { isSent, isStreamRefused: wasOnlyStreamRefused(error), error };
     const { control, handler, isFault, onFailed } = this.#options;
     appendResourceLimitHint(error);
     if (control.reason !== null) this.abandon(control.reason);
@@ -147,6 +154,7 @@ export class Attempt implements Handler {
  */
 export class RequestControl implements Controller {
   readonly #onAbort: (reason: Error) => void;
+  readonly #onEnd: (() => void) | undefined;
   #current: Controller | undefined;
   /** Set if the response has a `Location` header that must be rewritten for the caller. */
   rewriteLocation: ((location: string) => string) | undefined;
@@ -155,8 +163,9 @@ export class RequestControl implements Controller {
   #reason: Error | null = null;
   #isFinished = false;
 
-  constructor(onAbort: (reason: Error) => void) {
+  constructor(onAbort: (reason: Error) => void, onEnd?: () => void) {
     this.#onAbort = onAbort;
+    this.#onEnd = onEnd;
   }
 
   get aborted(): boolean {
@@ -209,9 +218,10 @@ export class RequestControl implements Controller {
 
   /** Marks the request as finished. Returns false if it already was. */
   end(): boolean {
-    const wasFinished = this.#isFinished;
+    if (this.#isFinished) return false;
     this.#isFinished = true;
-    return !wasFinished;
+    this.#onEnd?.();
+    return true;
   }
 }
 

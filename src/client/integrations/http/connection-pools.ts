@@ -15,7 +15,8 @@ import { createActivePoolKeys, getHttpAddress, getOrigin, getPoolKey } from './a
 
 interface PoolEntry {
   readonly registrationKey: string;
-  readonly pool: Pool;
+  /** The pool for ordinary requests, and the one for upgrades. Each is created on first use. */
+  readonly pools: Map<boolean, Pool>;
 }
 
 export type PoolWatcher = (pool: Pool) => void;
@@ -36,15 +37,26 @@ export class Pools {
     this.#onOpen = onOpen;
   }
 
-  poolFor(instance: Instance): Pool {
+  /** An upgrade gets a connection that does not offer HTTP/2, which has no such mechanism. */
+  poolFor(instance: Instance, isUpgrade = false): Pool {
     const registrationKey = getPoolKey(instance);
-    const entry = this.#byId.get(instance.id);
-    if (entry?.registrationKey === registrationKey) return entry.pool;
-    if (entry !== undefined) this.#retire(instance.id, entry);
-    const pool = createPool(instance, this.#options, this.#onSocket);
-    this.#onOpen(pool);
-    this.#byId.set(instance.id, { registrationKey, pool });
-    return pool;
+    let entry = this.#byId.get(instance.id);
+    if (entry?.registrationKey !== registrationKey) {
+      if (entry !== undefined) this.#retire(instance.id, entry);
+      entry = { registrationKey, pools: new Map() };
+      this.#byId.set(instance.id, entry);
+    }
+    const { pools } = entry;
+    return pools.getOrInsertComputed(isUpgrade && getHttpAddress(instance).isSecure, (isHttp1) => {
+      const options = isHttp1 ? { allowH2: false, ...this.#options } : this.#options;
+      const retire = (): void => {
+        pools.delete(isHttp1);
+        this.#drain(pool);
+      };
+      const pool = createPool(instance, options, retire, this.#onSocket);
+      this.#onOpen(pool);
+      return pool;
+    });
   }
 
   /** Retires every pool that does not belong to one of these instances. */
@@ -66,8 +78,12 @@ export class Pools {
     await Promise.all([...this.#retired.keys()].map((pool) => pool.destroy(error)));
   }
 
-  #retire(id: string, { pool }: PoolEntry): void {
+  #retire(id: string, { pools }: PoolEntry): void {
     this.#byId.delete(id);
+    for (const pool of pools.values()) this.#drain(pool);
+  }
+
+  #drain(pool: Pool): void {
     const onClosed = (): void => void this.#retired.delete(pool);
     // `close()` rejects if the pool is destroyed in the meantime.
     this.#retired.set(pool, pool.close().then(onClosed, onClosed));
@@ -79,9 +95,22 @@ function hasConnectTimeout({ connect, connectTimeout }: Pool.Options): boolean {
   return typeof connect === 'function' || (connect?.timeout ?? connectTimeout) !== undefined;
 }
 
-function createPool(instance: Instance, options: Pool.Options, onSocket?: SocketListener): Pool {
+/**
+ * A pool opens one connection at a time while that may be one for HTTP/2, and queues the other
+ * requests. If it fails and none is open, the pool is therefore retired, and they all move on.
+ */
+function createPool(
+  instance: Instance,
+  options: Pool.Options,
+  retire: () => void,
+  onSocket?: SocketListener,
+): Pool {
   /** Fails the queue of a retired pool, in which each request would take its own connect timeout. */
   let connectError: Error | null = null;
+  const onConnectError = (error: Error): void => {
+    if (!pool.closed && pool.stats.queued > 0 && pool.stats.connected === 0) retire();
+    if (pool.closed) connectError = error;
+  };
   // A pool passes its factory the connector that it has built from all its options.
   const factory = (origin: URL, clientOptions: Client.Options) => {
     const connect: buildConnector.connector = (target, callback) => {
@@ -89,7 +118,7 @@ function createPool(instance: Instance, options: Pool.Options, onSocket?: Socket
       const connector = clientOptions.connect as buildConnector.connector;
       const socket: unknown = connector(target, (...result) => {
         if (result[1]) onSocket?.(instance, result[1]);
-        else if (pool.closed) connectError = result[0];
+        else onConnectError(result[0]);
         callback(...result);
       });
       if (socket instanceof Socket && !hasConnectTimeout(options))

@@ -20,6 +20,7 @@ import {
 } from './address.js';
 import { Attempt, type Handler, RequestControl, validateHandler } from './attempt.js';
 import type { ServicePools } from './connection-pools.js';
+import { DispatchBody } from './dispatch-body.js';
 import { DISPATCHER_OPTION_SCHEMA, type DispatcherOptions } from './options.js';
 import { type AttemptFailure, isInstanceAtFault, RetryState } from './retry-policy.js';
 import { ServiceRouter } from './service-router.js';
@@ -187,6 +188,7 @@ class Exchange {
   readonly #args: DispatchArgs;
   readonly control: RequestControl;
   readonly #retries: RetryState;
+  readonly #body: DispatchBody;
   /** A failure arrives in the async context of the request that opened the connection. */
   readonly #retryInContext = bindAsyncContext((failure: AttemptFailure) => this.#retry(failure));
   #attempt: Attempt | undefined;
@@ -195,7 +197,11 @@ class Exchange {
     const { service, options, request } = args;
     this.#retries = new RetryState(service, options, options.pick?.(request));
     this.#args = args;
-    this.control = new RequestControl((reason) => this.#onAbort(reason));
+    this.#body = new DispatchBody(request.body);
+    this.control = new RequestControl(
+      (reason) => this.#onAbort(reason),
+      () => this.#body.end(),
+    );
   }
 
   /**
@@ -235,14 +241,15 @@ class Exchange {
       handler,
       rewriteLocation: (location) => rewriteLocation(location, address, path),
       isFailure: options.isFailure,
-      isFault: (failure) => isInstanceAtFault(request.body, failure),
+      isFault: (failure) => !this.#body.hasFailed && isInstanceAtFault(request.body, failure),
       onFailed: (failure) => this.#onFailed(failure),
     });
     this.#attempt = attempt;
     const headersTimeout = options.attemptTimeoutMs ?? request.headersTimeout;
     try {
-      const pool = service.poolFor(instance);
-      const body = attempt.trackUpload(request.body);
+      const pool = service.poolFor(instance, Boolean(request.upgrade));
+      const mayUseHttp2 = address.isSecure || usesH2c(options.pool);
+      const body = attempt.trackUpload(this.#body.open(mayUseHttp2));
       const overrides: object = { origin: undefined, path, body, headersTimeout };
       return pool.dispatch({ ...request, ...overrides }, attempt);
     } catch (cause) {
@@ -259,7 +266,7 @@ class Exchange {
   #onFailed(failure: AttemptFailure): void {
     this.control.setCurrentAttempt(undefined);
     const pauseMs = this.#retries.recordFailure(failure, isRepeatable(this.#args.request));
-    if (pauseMs === undefined) return this.fail(failure.error);
+    if (pauseMs === undefined || !this.#body.canResend(failure)) return this.fail(failure.error);
     if (pauseMs > 0) setTimeout(() => this.#retryInContext(failure), pauseMs);
     else this.#retryInContext(failure);
   }
@@ -282,6 +289,10 @@ class Exchange {
     this.#attempt?.abandon(reason);
     this.#args.handler.onResponseError?.(this.control, reason);
   }
+}
+
+function usesH2c(pool: DispatcherOptions['pool']): boolean {
+  return Reflect.get(pool ?? {}, 'useH2c') === true;
 }
 
 /** Returns whether a request may be sent again. A stream or an iterable is consumed by an attempt. */

@@ -12,9 +12,10 @@ import type { PickHandle } from '../../index.js';
 import { getHttpAddress, getOrigin } from './address.js';
 import { Attempt, type Handler, RequestControl, validateHandler } from './attempt.js';
 import type { ServicePools } from './connection-pools.js';
-import { type FetchBody, StreamBody } from './fetch-body.js';
+import type { FetchBody } from './fetch-body.js';
 import type { DispatcherOptions } from './options.js';
 import { type AttemptFailure, HEADERS_TIMEOUT_CODE, isInstanceAtFault } from './retry-policy.js';
+import { StreamBody } from './stream-body.js';
 
 /** Whether the runtime's `fetch` accepts an undici dispatcher. */
 export const HAS_DISPATCHERS = !IS_BUN && !IS_DENO;

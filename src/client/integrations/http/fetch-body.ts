@@ -1,131 +1,78 @@
-/**
- * The streamed body of a `fetch` request. `fetch` reads from a stream before it has connected, so
- * the first chunks are retained for the next attempt.
- */
-import { setImmediate } from 'node:timers/promises';
+/** Converts the body of a `fetch` call, so that it can be sent more than once with its length. */
 import { IS_BUN, IS_DENO } from '../../../common/lib/runtime.js';
+import { StreamBody } from './stream-body.js';
 
-/** Chunks are discarded once both limits are exceeded. A body in memory is often one large chunk. */
-const RETAINED_BYTES_MAX = 1024 * 1024;
-const RETAINED_CHUNKS_MAX = 4;
+/** A Blob is read part by part, and each read makes a copy. */
+const BLOB_PART_BYTES = 1024 * 1024;
 
 export type FetchBody = StreamBody | Exclude<RequestInit['body'], undefined>;
-
-export class StreamBody {
-  readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
-  /** Every read so far, while the body can be sent again. The end is an undefined chunk. */
-  #reads: Promise<Uint8Array | undefined>[] | undefined = [];
-  #bytes = 0;
-  #currentStream: ReadableStream | undefined;
-  #isLastAttempt = false;
-  #isCancelled = false;
-  /** True if the caller's stream has failed, which is not the fault of an instance. */
-  hasFailed = false;
-
-  constructor(stream: ReadableStream<Uint8Array>) {
-    this.#reader = stream.getReader();
-  }
-
-  get canResend(): boolean {
-    return this.#reads !== undefined && !this.hasFailed;
-  }
-
-  /** Returns the stream for the next attempt. That of an earlier attempt fails on its next read. */
-  open(): ReadableStream<Uint8Array> {
-    let position = 0;
-    const pull = async (controller: ReadableStreamDefaultController): Promise<void> => {
-      if (this.#currentStream !== stream) throw new Error('the request was sent again');
-      const chunk = await this.#read(position++);
-      // A cancelled reader reports the end, and the server would accept the truncated body.
-      if (this.#isCancelled) throw new Error('the request was cancelled');
-      if (chunk === undefined) controller.close();
-      else controller.enqueue(chunk);
-    };
-    const cancel = (reason: unknown): void => {
-      if (this.#currentStream !== stream) return;
-      this.#currentStream = undefined;
-      if (this.#isLastAttempt) this.cancel(reason);
-    };
-    const stream: ReadableStream = new ReadableStream({ pull, cancel }, { highWaterMark: 0 });
-    this.#currentStream = stream;
-    return stream;
-  }
-
-  /** Marks the current attempt as the last, so that its cancellation reaches the caller's stream. */
-  commit(): void {
-    this.#isLastAttempt = true;
-    if (this.#currentStream === undefined) this.cancel(undefined);
-  }
-
-  cancel(reason: unknown): void {
-    this.#isCancelled = true;
-    // The rejection is that of a stream that has already failed.
-    this.#reader.cancel(reason).catch(() => undefined);
-  }
-
-  /** Returns the whole body if it is available in this event-loop iteration, and can be retained. */
-  async readIfComplete(): Promise<Uint8Array | undefined> {
-    const nextIteration = setImmediate('pending' as const);
-    const chunks: Uint8Array[] = [];
-    while (!this.#isFull) {
-      const chunk = await Promise.race([this.#read(chunks.length), nextIteration]);
-      if (chunk === undefined) return Buffer.concat(chunks);
-      if (typeof chunk === 'string') return undefined;
-      chunks.push(chunk);
-    }
-    return undefined;
-  }
-
-  get #isFull(): boolean {
-    return this.#bytes > RETAINED_BYTES_MAX && (this.#reads?.length ?? 0) > RETAINED_CHUNKS_MAX;
-  }
-
-  #read(position: number): Promise<Uint8Array | undefined> {
-    const retainedRead = this.#reads?.[position];
-    if (retainedRead !== undefined) return retainedRead;
-    if (this.#isFull) this.#reads = undefined;
-    const read = this.#reader.read().then(
-      ({ value }) => {
-        this.#bytes += value?.length ?? 0;
-        return value;
-      },
-      (error: unknown) => {
-        this.hasFailed = true;
-        throw error;
-      },
-    );
-    this.#reads?.push(read);
-    return read;
-  }
-}
 
 /** Returns the body of a `fetch` call in a form that can be sent more than once. */
 export async function toFetchBody(
   body: RequestInit['body'],
   request: Request | undefined,
+  signal: RequestInit['signal'],
 ): Promise<FetchBody> {
   if (Symbol.asyncIterator in Object(body)) return new StreamBody(new Response(body).body!);
   if (body !== undefined && body !== null) return copyMutableBody(body);
   if (!request?.body) return null;
   if (request.bodyUsed) throw new TypeError('the body of the Request has already been used');
   // A Request exposes every body as a stream, but some servers require a Content-Length.
-  const finiteRequest = takeIfLengthIsKnown(request);
-  if (finiteRequest !== undefined) return new Uint8Array(await finiteRequest.arrayBuffer());
-  const streamBody = new StreamBody(request.body);
+  const [source, isLengthKnown] = takeBody(request);
+  if (isLengthKnown) return IS_BUN ? readBunBody(source) : readAsBlob(source.body!, signal);
+  const streamBody = new StreamBody(source.body!);
   return ((await streamBody.readIfComplete()) as FetchBody | undefined) ?? streamBody;
 }
 
 /**
- * Moves the body into a new Request, unless it was made from a stream. The Fetch standard rejects
- * the mode `no-cors` only for such a body. Bun and Deno omit that check.
+ * Returns the Request that now has the body, and whether that was made from anything but a stream.
+ * The Fetch standard rejects the mode `no-cors` only for a stream. Bun and Deno omit that check, and
+ * have no other public one.
  */
-function takeIfLengthIsKnown(request: Request): Request | undefined {
-  if (IS_BUN || IS_DENO) return undefined;
+function takeBody(request: Request): [Request, isLengthKnown: boolean] {
   try {
-    return new Request(request, { method: 'POST', mode: 'no-cors', signal: null });
+    if (IS_DENO) return [request, hasDenoSource(request)];
+    if (IS_BUN) return takeBunBody(request);
+    return [new Request(request, { method: 'POST', mode: 'no-cors', signal: null }), true];
   } catch {
-    return undefined;
+    return [request, false];
   }
+}
+
+/** Deno keeps the standard's request record, in which only a stream has no source, under a symbol. */
+function hasDenoSource(request: Request): boolean {
+  const key = Object.getOwnPropertySymbols(request).find((it) => it.description === 'request');
+  return (Reflect.get(request, key!).body.source ?? null) !== null;
+}
+
+/** Bun prints the kind of the body, which the move turns back from an unread stream into a Blob. */
+function takeBunBody(request: Request): [Request, boolean] {
+  const moved = new Request(request);
+  // Bun leaves a branch of a stream behind, which would collect every chunk.
+  request.body?.cancel().catch(() => undefined);
+  return [moved, /^ {2}(?:Blob|File)/m.test(Reflect.get(globalThis, 'Bun').inspect(moved))];
+}
+
+/** A Blob shares the memory or the file of the body. Bun gives an untyped one a default type. */
+async function readBunBody(request: Request): Promise<Blob> {
+  const hasType = request.headers.has('content-type');
+  const blob = await request.blob();
+  return hasType ? blob : new Blob([blob], { type: '' });
+}
+
+/** Holds one copy of the body. `Request.blob` of Node.js makes three, and `fetch` copies bytes again. */
+async function readAsBlob(
+  stream: ReadableStream<Uint8Array<ArrayBuffer>>,
+  signal: RequestInit['signal'],
+): Promise<FetchBody> {
+  const parts: Blob[] = [];
+  for await (const chunk of stream) {
+    signal?.throwIfAborted();
+    for (let start = 0; start < chunk.length; start += BLOB_PART_BYTES)
+      parts.push(new Blob([chunk.subarray(start, start + BLOB_PART_BYTES)]));
+  }
+  // Deno sends an empty Blob without a length.
+  return parts.length === 0 ? new Uint8Array() : new Blob(parts);
 }
 
 /** As with `fetch`, the caller may change or reuse a body as soon as the call has returned. */

@@ -18,10 +18,11 @@ import {
 } from './address.js';
 import type { ServicePools } from './connection-pools.js';
 import { FetchAttempt, type FetchRequest, HAS_DISPATCHERS, sendOnce } from './fetch-attempt.js';
-import { StreamBody, toFetchBody } from './fetch-body.js';
+import { toFetchBody } from './fetch-body.js';
 import { DISPATCHER_OPTION_SCHEMA, type DispatcherOptions } from './options.js';
 import { RetryState } from './retry-policy.js';
 import { isClient, ServiceRouter } from './service-router.js';
+import { StreamBody } from './stream-body.js';
 
 const REDIRECTS_MAX = 20;
 /** `fetch` accepts higher statuses than the Response constructor does. */
@@ -119,7 +120,13 @@ async function toFetchRequest(
   if (hasBody && (method === 'GET' || method === 'HEAD'))
     throw new TypeError(`a ${method} request cannot have a body`);
   headers.delete('host');
-  return { url, method, headers, init, body: await toFetchBody(callerInit.body, request) };
+  return {
+    url,
+    method,
+    headers,
+    init,
+    body: await toFetchBody(callerInit.body, request, init.signal),
+  };
 }
 
 interface Hop {

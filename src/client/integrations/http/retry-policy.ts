@@ -6,6 +6,7 @@ import {
   wasConnectionBroken,
   wasLastAttempt,
 } from '../../../common/model/error-classification.js';
+import { TriedInstances } from '../../discovery/tried-instances.js';
 import type { Discovery, Instance, PickHandle, PickOptions } from '../../index.js';
 import type { DispatcherOptions } from './options.js';
 
@@ -23,6 +24,13 @@ const CALLER_ERROR_CODES: ReadonlySet<string> = new Set([
 const RESOURCE_LIMIT_BACKOFF_MS = 50;
 /** Error codes that mean that the dispatcher retired the pool between the pick and the dispatch. */
 const POOL_CLOSED_CODES: ReadonlySet<string> = new Set(['UND_ERR_CLOSED', 'UND_ERR_DESTROYED']);
+/** The HTTP/2 counterparts of a broken connection: the server has reset the stream or the session. */
+const STREAM_BROKEN_CODES: ReadonlySet<string> = new Set([
+  'UND_ERR_INFO',
+  'ERR_HTTP2_STREAM_ERROR',
+  'ERR_HTTP2_STREAM_CANCEL',
+  'ERR_HTTP2_SESSION_ERROR',
+]);
 
 /**
  * The error code for a response header timeout. It applies to the whole request unless
@@ -31,14 +39,20 @@ const POOL_CLOSED_CODES: ReadonlySet<string> = new Set(['UND_ERR_CLOSED', 'UND_E
 export const HEADERS_TIMEOUT_CODE = 'UND_ERR_HEADERS_TIMEOUT';
 
 export interface AttemptFailure {
-  /** True if part of the request may have been written to the socket. */
+  /** True if the instance may have processed part of the request. */
   readonly isSent: boolean;
+  /** True if the instance has refused the request's HTTP/2 stream, as a healthy one may. */
+  readonly isStreamRefused?: boolean;
   readonly error: Error;
 }
 
-export function isInstanceAtFault(body: unknown, { error }: AttemptFailure): boolean {
+export function isInstanceAtFault(
+  body: unknown,
+  { error, isStreamRefused }: AttemptFailure,
+): boolean {
   const code = getErrorCode(error);
   if (
+    isStreamRefused ||
     CALLER_ERROR_CODES.has(code) ||
     POOL_CLOSED_CODES.has(code) ||
     findResourceLimitHint(error) !== undefined
@@ -53,7 +67,8 @@ export class RetryState {
   readonly #service: Pick<Discovery, 'acquireOrWait' | 'denialHint'>;
   readonly #options: DispatcherOptions;
   readonly #pickOptions: PickOptions;
-  readonly #tried: Instance[] = [];
+  readonly #tried = new TriedInstances();
+  readonly #picked: Instance[] = [];
   /** The number of attempts that failed before anything was sent. */
   #connectFailures = 0;
 
@@ -72,11 +87,11 @@ export class RetryState {
    * is a brief wait for an overdue list, after which the caller picks again, without `repeated`.
    */
   pick(repeated: boolean): PickHandle | Error | Promise<void> {
-    const attempt = this.#tried.length + 1;
+    const attempt = this.#picked.length + 1;
     try {
       const options = Object.assign({}, this.#pickOptions, { attempt, repeated });
-      const pick = this.#service.acquireOrWait(options, this.#tried);
-      if (!(pick instanceof Promise)) this.#tried.push(pick.instance);
+      const pick = this.#service.acquireOrWait(options, this.#tried.excluded);
+      if (!(pick instanceof Promise)) this.#picked.push(pick.instance);
       return pick;
     } catch (error) {
       return error as Error;
@@ -89,7 +104,8 @@ export class RetryState {
    */
   recordFailure(failure: AttemptFailure, isRepeatable: boolean): number | undefined {
     const { maxAttempts = DEFAULT_MAX_ATTEMPTS, attemptTimeoutMs } = this.#options;
-    const made = this.#tried.length;
+    const made = this.#picked.length;
+    this.#tried.add(this.#picked.at(-1)!, failure.isStreamRefused);
     appendHintToCause(failure.error, this.#service.denialHint);
     const isResourceLimit = findResourceLimitHint(failure.error) !== undefined;
     if (!failure.isSent && !isResourceLimit) this.#connectFailures++;
@@ -97,8 +113,9 @@ export class RetryState {
     const code = getErrorCode(failure.error);
     // Without an attempt timeout, a header timeout has used up the time of the whole request.
     const hasTimedOut = attemptTimeoutMs !== undefined && code === HEADERS_TIMEOUT_CODE;
+    const isBroken = wasConnectionBroken(failure.error) || STREAM_BROKEN_CODES.has(code);
     const canRetry = failure.isSent
-      ? isRepeatable && (hasTimedOut || wasConnectionBroken(failure.error))
+      ? isRepeatable && (hasTimedOut || isBroken)
       : !CALLER_ERROR_CODES.has(code);
     if (!canRetry) return undefined;
     return isResourceLimit ? RESOURCE_LIMIT_BACKOFF_MS * made : 0;

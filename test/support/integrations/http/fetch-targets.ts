@@ -24,6 +24,7 @@ const echo =
       return response.setHeader('content-encoding', 'gzip').end(gzipSync('decompressed'));
     if (pathname === '/api/size') return response.end(`${body.length}`);
     if (pathname === '/api/length') return response.end(headers['content-length'] ?? 'none');
+    if (pathname === '/api/type') return response.end(headers['content-type'] ?? 'none');
     if (pathname === '/api/form')
       return response.end(await describeForm(body, headers['content-type']!));
     const flags = [headers['transfer-encoding'], headers.authorization && 'authorized'];

@@ -1,6 +1,6 @@
 /** A server must never receive part of a streamed body as if it were the whole. */
 import { expect, test } from 'vitest';
-import { StreamBody } from '../../../src/client/integrations/http/fetch-body.js';
+import { StreamBody } from '../../../src/client/integrations/http/stream-body.js';
 
 test('an upload that is in progress fails when its request has failed', async () => {
   const body = new StreamBody(new ReadableStream());
