@@ -137,7 +137,8 @@ export type Catalog = {
    * Registers an instance for as long as the stream stays open, so that a client in any language
    * can register with a single call. The member keeps the session alive while the connection
    * responds to keepalive pings. Cancelling the call deregisters the instance immediately. After a
-   * lost connection, the instance stays registered for `grace_ms`.
+   * lost connection, the instance stays registered for `grace_ms`. Set `heartbeat_interval_ms`, so
+   * that you can leave a hung member within seconds.
    *
    * Do not retry the following errors, because a retry would fail again or undo a deliberate
    * decision. Each is listed as gRPC status and ErrorDetail `code`:
@@ -1117,7 +1118,10 @@ export interface RegisterStreamRequest {
   readonly ports: Readonly<Record<string, number>>;
   readonly basePath: string;
   readonly takeover: boolean;
-  /** Session timeout in milliseconds. Default (0): 10000. */
+  /**
+   * Session timeout in milliseconds. Default (0): 10000. If the member fails, the default is five
+   * heartbeat intervals, at least 10000 and at most 90000, which also applies without heartbeats.
+   */
   readonly sessionTimeoutMs: number;
   readonly graceMs: number | undefined;
   /** Human-readable description of the client, at most 256 bytes. */

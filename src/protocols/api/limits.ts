@@ -19,3 +19,9 @@ export const LARGEST_NODES_MAX = 100;
  * shortest session timeout, and every heartbeat costs a socket write.
  */
 export const HEARTBEAT_INTERVAL_MS_MIN = 250;
+/**
+ * The default timeout of a session while its member holds it for a stream without heartbeats. Such
+ * a client notices a hung member only by keepalive: a ping every 10 s, for whose response grpcio
+ * waits 60 s.
+ */
+export const HELD_SESSION_TIMEOUT_MS_MAX = 90_000;

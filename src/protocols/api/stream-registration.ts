@@ -3,9 +3,9 @@
  * open, in any protocol. The member opens and touches a session on the client's behalf, and
  * re-registers in a new session if that one is lost, or once a registration that took over the ID
  * has ended. The registration ends when the client disconnects or the instance is deregistered.
+ * `stream-session.ts` has the timeouts of the session.
  */
 
-import { createHash } from 'node:crypto';
 import { generateCandidateIds, nextCandidateId } from '../../common/catalog/registration-spec.js';
 import {
   type CheckInput,
@@ -24,11 +24,7 @@ import type { TreeEvent } from '../../common/model/event.js';
 import type { CheckReport } from '../../common/model/health-check.js';
 import { NO_INDEX, type Revision } from '../../common/model/id-types.js';
 import type { Instance, InstanceSpec } from '../../common/model/instance.js';
-import {
-  REQUEST_TIMEOUT_MS_MAX,
-  SESSION_GRACE_MS_DEFAULT,
-  SESSION_TIMEOUT_MS_DEFAULT,
-} from '../../common/model/limits.js';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import type { TreeNode } from '../../common/model/node.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import {
@@ -49,6 +45,7 @@ import {
   toUpdateCommand,
 } from './registration.js';
 import type { SharedTicker } from './shared-ticker.js';
+import { StreamSession } from './stream-session.js';
 
 export type UpdateCallback = (result: Revision | RollcallError) => void;
 
@@ -92,14 +89,7 @@ interface RegistrationConfig extends StreamCaller {
   readonly checks: ReportedChecks;
   /** Candidate IDs to try in order. There is only one if the client specified the ID. */
   readonly ids: readonly string[];
-  /**
-   * Hash of the session secret. All registration attempts use the same one, so that several
-   * attempts that were waiting for a leader open one session rather than one each.
-   */
-  readonly secretHash: Uint8Array;
-  readonly timeoutMs: number;
-  readonly graceMs: number;
-  readonly label: string;
+  readonly session: StreamSession;
 }
 
 /** The stream registrations of one member process. */
@@ -136,11 +126,11 @@ export class StreamRegistrations {
       checks: new ReportedChecks(checks),
       ids: message.id === '' ? generateCandidateIds(spec) : [spec.id],
       principal,
-      label: message.label || address,
       peer,
-      secretHash: createHash('sha256').update(deps.entropy(32)).digest(),
-      timeoutMs: message.sessionTimeoutMs || SESSION_TIMEOUT_MS_DEFAULT,
-      graceMs: message.graceMs ?? SESSION_GRACE_MS_DEFAULT,
+      session: new StreamSession(this.#context, principal, {
+        ...message,
+        label: message.label || address,
+      }),
     };
     return (
       validateConfig(config) ??
@@ -196,17 +186,13 @@ function toRegistrationKeys(
   return [key + peer, key];
 }
 
-function validateConfig({ desired, ...session }: RegistrationConfig): RollcallError | undefined {
+function validateConfig({ desired, session }: RegistrationConfig): RollcallError | undefined {
   const header = { id: 0, seq: 0, timeoutMs: 0 };
   const registerRequest = toWriteRequest(
     toRegisterCommand(desired.spec, { isStatic: false, takeover: desired.takeover }),
     header,
   );
-  if (registerRequest instanceof RollcallError) return registerRequest;
-  const { secretHash, timeoutMs, graceMs, label } = session;
-  const body = { kind: 'openSession', secretHash, timeoutMs, graceMs, label } as const;
-  const openSessionRequest = toWriteRequest(body, header);
-  return openSessionRequest instanceof RollcallError ? openSessionRequest : undefined;
+  return registerRequest instanceof RollcallError ? registerRequest : session.validate();
 }
 
 export class StreamRegistration {
@@ -237,7 +223,9 @@ export class StreamRegistration {
     this.#byKey = byKey;
     if (config.desired.condition === 'ifFree')
       this.#index([toRegistrationKeys(config, config.desired.spec)[0]]);
-    this.#stopQuorumChecks = context.ticker.add(config.timeoutMs / 4, () => this.#checkQuorum());
+    this.#stopQuorumChecks = context.ticker.add(config.session.timeoutMs / 4, () =>
+      this.#checkQuorum(),
+    );
     this.#attempt = this.#startAttempt();
   }
 
@@ -267,7 +255,7 @@ export class StreamRegistration {
     this.#unindex();
     this.#cancelRetry?.();
     this.#stopQuorumChecks();
-    this.#attempt.close(reason);
+    this.#attempt.release(reason);
   }
 
   /**
@@ -276,7 +264,7 @@ export class StreamRegistration {
    */
   #checkQuorum(): void {
     const { hasQuorum, ageMs } = this.#context.service.leaderContact();
-    if (hasQuorum || ageMs < this.#config.timeoutMs / 2) return;
+    if (hasQuorum || ageMs < this.#config.session.timeoutMs / 2) return;
     this.#stopQuorumChecks();
     const text = `this member has had no quorum for ${Math.round(ageMs)} ms: register through another member`;
     this.#stream.fail(new RollcallError('NO_QUORUM', text));
@@ -329,12 +317,12 @@ export class StreamRegistration {
     if (this.#isClosed) return;
     const { deps } = this.#context;
     const randomBelow = (bound: number) => Buffer.from(deps.entropy(4)).readUInt32BE() % bound;
-    const backoff = registrationBackoff(this.#config.timeoutMs);
+    const backoff = registrationBackoff(this.#config.session.timeoutMs);
     this.#cancelRetry ??= deps.after(
       backoffDelayMs(backoff, this.#failures++, { below: randomBelow }),
       () => {
         this.#cancelRetry = undefined;
-        this.#attempt.close('local');
+        this.#attempt.close();
         this.#attempt = this.#startAttempt();
       },
     );
@@ -400,26 +388,33 @@ class RegistrationAttempt implements CallSink {
     this.#events = events;
     this.#context = context;
     this.#remainingIds = config.ids.length - 1;
-    const { principal, secretHash, timeoutMs, graceMs, label } = config;
-    this.#attachment = attachIsolated(context, { ...principal, ordered: true }, this);
-    const openSessionHeader = {
-      type: 'openSession',
-      id: OPEN_ID,
-      timeoutMs: ATTEMPT_TIMEOUT_MS,
-    } as const;
-    const session = { secretHash, requestedTimeoutMs: timeoutMs, graceMs, label };
-    this.#attachment.submit([{ ...openSessionHeader, ...session }]);
+    this.#attachment = attachIsolated(context, { ...config.principal, ordered: true }, this);
+    this.#attachment.submit([config.session.toOpenRequest(OPEN_ID, ATTEMPT_TIMEOUT_MS)]);
   }
 
   drained(): void {
     this.#attachment.drained();
   }
 
-  close(reason: CloseReason): void {
+  /** Ends the attempt, so that the next one can take over the session. */
+  close(): void {
+    this.#stop();
+    this.#attachment.close('local');
+  }
+
+  /** Ends the last attempt, and closes the session or leaves it to expire. */
+  release(reason: CloseReason): void {
     if (reason === 'left') this.#closeSession();
+    this.#stop();
+    const endedBy = reason === 'left' ? 'peerClosed' : reason;
+    // Cancel a pending registration at once. It could replace the client's next one.
+    if (this.#incarnation === undefined) this.#attachment.close(endedBy);
+    this.#config.session.release(this.#attachment, endedBy);
+  }
+
+  #stop(): void {
     this.#isClosed = true;
     this.#stopTouching();
-    this.#attachment.close(reason === 'left' ? 'peerClosed' : reason);
     for (const onUpdated of this.#pendingUpdates.values()) onUpdated(createUpdateDeferredError());
     this.#pendingUpdates.clear();
   }
@@ -521,7 +516,8 @@ class RegistrationAttempt implements CallSink {
   }
 
   #onSessionOpened(lastSeq: number): void {
-    const { timeoutMs, graceMs } = this.#config;
+    const { timeoutMs, graceMs } = this.#config.session;
+    this.#config.session.markOpened();
     this.#nextSeq = lastSeq + 1;
     this.#register();
     const expiryMs = graceMs > 0 ? Math.min(timeoutMs, graceMs) : timeoutMs;
@@ -647,7 +643,9 @@ class RegistrationAttempt implements CallSink {
   #closeSession(): void {
     const header = { id: CLOSE_ID, seq: this.#nextSeq, timeoutMs: 0 };
     const closeRequest = toWriteRequest({ kind: 'closeSession' }, header) as Request;
-    if (header.seq > 0) this.#attachment.submit([closeRequest]);
+    if (header.seq === 0) return;
+    this.#attachment.submit([closeRequest]);
+    this.#config.session.markClosed();
   }
 
   #onLost(): void {

@@ -56,6 +56,26 @@ it('a connection that misses keepalive pings is dropped without starting the ses
   proxy.heal();
 });
 
+it('the session of a RegisterStream gets the usual timeout once its client misses keepalive pings', async () => {
+  const session = connectHttp2(`http://${proxy.address}`).on('error', () => {});
+  onTestFinished(() => {
+    session.destroy();
+    proxy.heal();
+  });
+  const { path, requestSerialize } = services.Catalog.RegisterStream;
+  const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc' };
+  const call = session.request(headers).on('error', () => {});
+  call.end(frameMessage(requestSerialize({ service: 'unplugged', port: 1, label: 'unplugged' })));
+  await once(call, 'data');
+  const getTimeoutMs = async () =>
+    (await harness.call(services.Sessions.List, {})).sessions.find(
+      ({ label }) => label === 'unplugged',
+    )?.timeoutMs;
+  expect(await getTimeoutMs()).toBe(90_000);
+  proxy.blackhole();
+  await expect.poll(getTimeoutMs, { timeout: 10_000 }).toBe(10_000);
+});
+
 it('a connection keeps its open call after a GOAWAY, until it misses keepalive pings', async () => {
   const session = connectHttp2(`http://${proxy.address}`).on('error', () => {});
   onTestFinished(() => {

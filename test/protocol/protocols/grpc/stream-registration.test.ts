@@ -54,7 +54,7 @@ test('a stream-bound registration is deregistered when its call is cancelled', a
  * Registers over a raw HTTP/2 connection and returns the socket, so that a test can cut the
  * connection without cancelling the call.
  */
-async function registerOverRawSocket(service: string, headers: object = {}) {
+async function registerOverRawSocket(service: string, headers: object = {}, options: object = {}) {
   const [host, port] = harness.address.split(':');
   const socket = openSocket({ host: host!, port: Number(port) });
   const session = connect(`http://${harness.address}`, { createConnection: () => socket });
@@ -67,6 +67,7 @@ async function registerOverRawSocket(service: string, headers: object = {}) {
     ...ENDPOINT,
     ...LONG_TIMEOUTS,
     graceMs: 250,
+    ...options,
   });
   const frameHeader = Buffer.alloc(5);
   frameHeader.writeUInt32BE(body.length, 1);
@@ -81,6 +82,44 @@ test('an instance registered with RegisterStream is deregistered as "disconnecte
   socket.destroy();
   expect(await waitForDeparture('lost')).toMatchObject({ reason: 'disconnected' });
 });
+
+async function getSessionTimeoutMs(label: string) {
+  const { sessions } = await harness.call(Sessions.List, {});
+  return sessions.find((session) => session.label === label)?.timeoutMs;
+}
+
+test.each([
+  { sessionTimeoutMs: 0, heartbeatIntervalMs: 0, expectedMs: 90_000 },
+  { sessionTimeoutMs: 0, heartbeatIntervalMs: 1000, expectedMs: 10_000 },
+  { sessionTimeoutMs: 0, heartbeatIntervalMs: 5000, expectedMs: 25_000 },
+  { sessionTimeoutMs: 0, heartbeatIntervalMs: 60_000, expectedMs: 90_000 },
+  { sessionTimeoutMs: 4000, heartbeatIntervalMs: 0, expectedMs: 4000 },
+])(
+  'with timeout $sessionTimeoutMs and heartbeat interval $heartbeatIntervalMs, a session outlasts a hung member by $expectedMs ms',
+  async ({ expectedMs, ...options }) => {
+    const label = `held-${options.sessionTimeoutMs}-${options.heartbeatIntervalMs}`;
+    const registration = registerStream(label, { ...options, graceMs: 0, label });
+    onTestFinished(() => registration.cancel());
+    await registration.next(({ heartbeat }) => heartbeat === undefined);
+    expect(await getSessionTimeoutMs(label)).toBe(expectedMs);
+  },
+);
+
+test.each([
+  { graceMs: 250, withinMs: 2000, reason: 'disconnected' },
+  { graceMs: 0, withinMs: 12_000, reason: 'expired' },
+])(
+  'the long default timeout does not keep a dead client with a grace period of $graceMs ms listed',
+  async ({ graceMs, withinMs, reason }) => {
+    const label = `dead-${graceMs}`;
+    const socket = await registerOverRawSocket(label, {}, { sessionTimeoutMs: 0, graceMs, label });
+    socket.destroy();
+    await expect.poll(() => getSessionTimeoutMs(label)).not.toBe(90_000);
+    await harness.time.advance(withinMs);
+    const { departures } = await harness.call(Catalog.Departures, { service: label });
+    expect(departures).toMatchObject([{ reason }]);
+  },
+);
 
 test("a stream-bound registration is deregistered when its call's deadline passes", async () => {
   const socket = await registerOverRawSocket('late', { 'grpc-timeout': '30S' });
