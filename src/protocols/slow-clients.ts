@@ -2,6 +2,9 @@
  * Slow client detection. It counts a listener's unsent bytes against the member's total send
  * buffer. A connection's allowance shrinks as that buffer fills up; a connection that exceeds its
  * allowance while its client reads almost nothing is disconnected.
+ *
+ * Invariant: a destroyed connection is not retained beyond the next check, whether or not it was
+ * untracked. A response can end after its socket has closed.
  */
 
 import type { Socket } from 'node:net';
@@ -13,7 +16,8 @@ import { READ_BYTES_MIN } from '../common/model/limits.js';
 const CHECK_INTERVAL_MS = 2_500;
 
 /** The parts of a connection that the slow-client monitor uses. */
-export interface MonitoredConnection extends Pick<Socket, 'writableLength' | 'bytesWritten'> {
+export interface MonitoredConnection
+  extends Pick<Socket, 'writableLength' | 'bytesWritten' | 'destroyed'> {
   destroy(): unknown;
 }
 
@@ -37,6 +41,7 @@ export class SlowClientMonitor {
 
   /** Records that a write to the connection was buffered instead of sent immediately. */
   track(socket: MonitoredConnection): void {
+    if (socket.destroyed) return this.untrack(socket);
     const state = this.#pending.getOrInsertComputed(socket, () => ({
       bytes: 0,
       lastBytesWritten: Number.NEGATIVE_INFINITY,
@@ -77,6 +82,7 @@ export class SlowClientMonitor {
       state.lastBytesWritten = bytesWritten;
       const { share, queuedCount } = this.#memberBudget;
       if (!isReading && (queuedCount > 0 || state.bytes >= share)) socket.destroy();
+      if (socket.destroyed) this.untrack(socket);
     }
   }
 }

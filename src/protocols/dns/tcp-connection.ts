@@ -1,5 +1,4 @@
 /** Serves DNS queries on TCP connections. */
-import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import type { SlowClientMonitor } from '../slow-clients.js';
 import type { DnsClient } from './client-limiter.js';
@@ -77,8 +76,10 @@ async function write(
 ): Promise<void> {
   const length = Buffer.allocUnsafe(2);
   length.writeUInt16BE(response.length);
-  if (socket.write(Buffer.concat([length, response]))) return;
+  // Unlike an event, the callback also reports a socket that has closed already.
+  const { promise: written, resolve } = Promise.withResolvers<unknown>();
+  if (socket.write(Buffer.concat([length, response]), resolve)) return;
   slowClients.track(socket);
-  await Promise.race([once(socket, 'drain'), once(socket, 'close')]);
+  await written;
   slowClients.untrack(socket);
 }

@@ -154,6 +154,10 @@ class Http2Connection implements MonitoredConnection {
     return this.socket.bytesWritten;
   }
 
+  get destroyed(): boolean {
+    return this.socket.destroyed;
+  }
+
   add(stream: ServerHttp2Stream): void {
     this.#streams.add(stream);
   }

@@ -58,6 +58,10 @@ export class SocketWriter implements MonitoredConnection {
     return this.#socket.bytesWritten;
   }
 
+  get destroyed(): boolean {
+    return this.#socket.destroyed;
+  }
+
   destroy(): void {
     this.#socket.destroy();
   }
