@@ -180,6 +180,7 @@ function formatDataEvent(
     nodes: event.nodes.map(toSnapshotNodeMessage),
     revision,
     complete: true,
+    epochAgeMs: event.epochAgeMs ?? 0,
     resync: previous !== undefined,
     epochChanged: previous !== undefined && previous.clusterEpoch !== position.clusterEpoch,
   };

@@ -144,6 +144,7 @@ function createApi(
     agent: context,
     context: { deps: time, onFault: createFaultHandler(logger) },
     catalogCache: catalog,
+    getEpochAgeMs: () => context.client.getEpochAgeMs(),
     authorizers: catalog,
     defaultClient,
     memory,

@@ -6,9 +6,9 @@
  * method. A library delivers only whole messages, so a heartbeat also announces each large one.
  */
 
-import { invalidArgument, type RollcallError } from '../../common/model/errors.js';
+import type { RollcallError } from '../../common/model/errors.js';
 import { codec } from '../../common/rpc/service-definitions.js';
-import { HEARTBEAT_INTERVAL_MS_MIN } from '../api/limits.js';
+import { validateHeartbeatInterval } from '../api/heartbeat-interval.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
 import { UNANNOUNCED_MESSAGE_BYTES_MAX } from './limits.js';
@@ -27,11 +27,8 @@ export function startHeartbeats(
   call: Pick<ServerCall, 'write' | 'setWriteListener' | 'hasUnsentData' | 'once'>,
   intervalMs: number,
 ): RollcallError | undefined {
-  if (intervalMs === 0) return undefined;
-  if (intervalMs < HEARTBEAT_INTERVAL_MS_MIN)
-    return invalidArgument(
-      `heartbeat_interval_ms is ${intervalMs}: use at least ${HEARTBEAT_INTERVAL_MS_MIN}, or 0 for no heartbeats`,
-    );
+  const error = validateHeartbeatInterval('heartbeat_interval_ms', intervalMs);
+  if (intervalMs === 0 || error !== undefined) return error;
   const heartbeat = encodeHeartbeat(0);
   let hasWritten = false;
   call.setWriteListener((messageBytes) => {

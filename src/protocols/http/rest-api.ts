@@ -40,7 +40,15 @@ export function createApi(protocolContext: Omit<ProtocolContext, 'listen'>): Htt
     const { hasQuorum, ageMs } = service.leaderContact();
     return hasQuorum ? undefined : ageMs;
   };
-  const deps = { context, catalogCache, ttlRegistrations, streams, member, getStaleAgeMs };
+  const deps = {
+    context,
+    catalogCache,
+    ttlRegistrations,
+    streams,
+    member,
+    getStaleAgeMs,
+    getEpochAgeMs: () => service.status().epochAgeMs,
+  };
   const routes = createRouter<RouteDeps>(ROUTES, {
     deps,
     metrics,

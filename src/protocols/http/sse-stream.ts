@@ -16,6 +16,7 @@ import {
   SEND_BYTES_GUARANTEED,
 } from '../../common/model/limits.js';
 import type { TokenValidator } from '../../common/security/auth/token-authenticator.js';
+import { validateHeartbeatInterval } from '../api/heartbeat-interval.js';
 import type { SharedTicker } from '../api/shared-ticker.js';
 import { HTTP_WRITE_STALL_MS } from '../http-common/limits.js';
 import type { LongPollLimiter } from '../http-common/request-limits.js';
@@ -25,6 +26,9 @@ import { getHttpChannel, type HttpChannel } from './response-writer.js';
 import type { UiSession } from './ui-sessions.js';
 
 const HEARTBEAT_MS = 5_000;
+/** A browser's EventSource reports no comments, so a client that asks for heartbeats gets events. */
+const HEARTBEAT_EVENT = 'event: heartbeat\ndata: {}\n\n';
+const HEARTBEAT_COMMENT = ': alive\n\n';
 
 const HEADERS = {
   'content-type': 'text/event-stream; charset=utf-8',
@@ -95,6 +99,7 @@ export class EventStream {
   readonly #started: Promise<Response>;
   readonly #releaseSlot: () => void;
   readonly #stopHeartbeat: () => void;
+  readonly #heartbeatText: string;
   #resolveStarted: (response: Response) => void = () => {};
   #rejectStarted: (error: RollcallError) => void = () => {};
   /** Whether the send buffer is full because the client has not read earlier writes. */
@@ -111,10 +116,14 @@ export class EventStream {
   mustReconnect: () => boolean = () => false;
 
   /**
-   * `heartbeatMs` is the interval between heartbeats. Throws OVERLOADED if there are too many
-   * waiting requests.
+   * `heartbeatMs` is the longest interval between heartbeats; the request may ask for a shorter one.
+   * Throws INVALID_ARGUMENT if that is too short, and OVERLOADED if too many requests are waiting.
    */
   constructor(c: Context<HttpEnv>, streamDeps: EventStreamDeps, heartbeatMs = HEARTBEAT_MS) {
+    const requestedMs = Number(c.req.query('heartbeatIntervalMs')) || 0;
+    const intervalError = validateHeartbeatInterval('heartbeatIntervalMs', requestedMs);
+    if (intervalError !== undefined) throw intervalError;
+    this.#heartbeatText = requestedMs === 0 ? HEARTBEAT_COMMENT : HEARTBEAT_EVENT;
     this.#response = c.env.outgoing as ServerResponse;
     this.#sink = this.#response;
     const { identities, validate, session } = c.get('client');
@@ -133,7 +142,8 @@ export class EventStream {
       this.#resolveStarted = resolve;
       this.#rejectStarted = reject;
     });
-    this.#stopHeartbeat = streamDeps.ticker.add(heartbeatMs, () => this.#onHeartbeat());
+    const intervalMs = Math.min(requestedMs || heartbeatMs, heartbeatMs);
+    this.#stopHeartbeat = streamDeps.ticker.add(intervalMs, () => this.#onHeartbeat());
     this.#response.once('close', () => this.#close());
     if (this.#connection.destroyed) this.#close();
   }
@@ -296,7 +306,7 @@ export class EventStream {
       );
     this.#deps.sendBufferBudget.wakeWaiters();
     if (!this.#isFull) {
-      if (!this.#isInsideEvent) this.write(`${this.#pendingIdLine}: alive\n\n`);
+      if (!this.#isInsideEvent) this.write(this.#pendingIdLine + this.#heartbeatText);
       return;
     }
     // Detect a stalled client here instead of relying on the socket timeout, which never fires on

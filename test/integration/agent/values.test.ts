@@ -168,3 +168,20 @@ test('a watch of a subtree above the limit fails with 413', async () => {
   expect((await request('/config/web/large?watch=true&recursive=true')).status).toBe(413);
   expect((await (await watch('/config/web/large/0')).next())?.event).toBe('snapshot');
 });
+
+test.each(['/nodes/config/web/limit', '/services/web'])(
+  'a member and the agent send heartbeat events on the stream of %s, if asked',
+  async (path) => {
+    const abort = new AbortController();
+    onTestFinished(() => abort.abort());
+    const options = { headers: { authorization: `Bearer ${webToken}` }, signal: abort.signal };
+    const check = async (at: string) => {
+      const url = `http://${at}/api/v1${path}?watch=true&heartbeatIntervalMs=`;
+      const rejection = await fetch(`${url}249`, options);
+      expect(await rejection.json()).toMatchObject({ detail: expect.stringContaining('is 249') });
+      const stream = new EventStream(await fetch(`${url}250`, options), abort);
+      expect(await stream.next('heartbeat')).toMatchObject({ data: {} });
+    };
+    await Promise.all([memberHttp, agent.at.http].map(check));
+  },
+);

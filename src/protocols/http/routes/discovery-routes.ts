@@ -7,7 +7,7 @@ import {
   RESUME_HEADERS,
   stringListParam,
   stringParam,
-  WATCH,
+  WATCH_PARAMETERS,
 } from './parameter-schemas.js';
 import { listTargets, TARGETS_SCHEMA } from './prometheus-service-discovery.js';
 import type { DiscoveryDeps, Route } from './route-builders.js';
@@ -42,7 +42,7 @@ export const INSTANCE_ROUTES: readonly Route<DiscoveryDeps>[] = [
       ...FILTER,
       after: integerParam('`changed` from the last response'),
       wait: stringParam('how long to wait for a change, such as 30s'),
-      watch: WATCH,
+      ...WATCH_PARAMETERS,
     },
     handle: readService,
   },

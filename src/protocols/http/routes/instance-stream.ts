@@ -42,7 +42,7 @@ export function streamService(
       resumeFrom,
       onChange: () => flush(),
       sink: {
-        encode: encodeUpdate,
+        encode: (update, state) => encodeUpdate(update, state, deps),
         hasCapacity: (measureNext) => stream.hasCapacity(measureNext),
         write: (text) => stream.write(text),
       },
@@ -89,20 +89,25 @@ const CHANGE_TYPE_NAMES: Readonly<Record<InstanceChange['type'], string>> = {
   leave: 'LEAVE',
 };
 
-function encodeUpdate(update: InstanceUpdate, state: ServiceState): Iterator<string | EncodedText> {
+function encodeUpdate(
+  update: InstanceUpdate,
+  state: ServiceState,
+  { getEpochAgeMs }: DiscoveryDeps,
+): Iterator<string | EncodedText> {
   if (update.type === 'changes') return encodeChanges(update, state.clusterEpoch);
   return update.type === 'snapshot'
-    ? encodeSnapshot(update, state)
+    ? encodeSnapshot(update, state, Math.floor(getEpochAgeMs()))
     : [encodeSettings(state)].values();
 }
 
 function* encodeSnapshot(
   { instances, resync, isEpochChanged }: SnapshotUpdate,
   { lastChangeRevision: revision, clusterEpoch }: ServiceState,
+  epochAgeMs: number,
 ): Generator<string | EncodedText> {
   yield `id: ${clusterEpoch}:${revision}\nevent: snapshot\ndata: {"instances":[`;
   yield* serializeInstances(instances);
-  yield `],"revision":${revision},"resync":${resync},"epochChanged":${isEpochChanged}}\n\n`;
+  yield `],"revision":${revision},"resync":${resync},"epochChanged":${isEpochChanged},"epochAgeMs":${epochAgeMs}}\n\n`;
 }
 
 function encodeSettings({

@@ -13,7 +13,7 @@ import {
   integerParam,
   RESUME_HEADERS,
   stringParam,
-  WATCH,
+  WATCH_PARAMETERS,
 } from './parameter-schemas.js';
 import { type Request, type RequestParams, toEtag } from './request-params.js';
 import type { Route } from './route-builders.js';
@@ -48,7 +48,7 @@ export function createNodeReadRoute<Deps>(
       after: stringParam('with list: `nextAfter` from the previous page'),
       limit: integerParam('with list: maximum number of nodes'),
       withData: booleanParam('with list: include the values'),
-      watch: WATCH,
+      ...WATCH_PARAMETERS,
     },
     response: {
       anyOf: [
@@ -66,10 +66,10 @@ async function readValue(c: Request, reader: NodeReader, query: RequestParams): 
   const path = parseNodePath(c);
   const { list, history, at, watch: _, ...page } = query;
   if (wantsEventStream(c, query)) {
-    const { watch, recursive, ...otherParams } = query;
+    const { watch, recursive, heartbeatIntervalMs, ...otherParams } = query;
     if (Object.keys(otherParams).length === 0)
       return reader.stream({ path, isSubtree: recursive === true });
-    throw invalidArgument('watch can only be combined with recursive');
+    throw invalidArgument('watch can only be combined with recursive and heartbeatIntervalMs');
   }
   if ([list, history, at !== undefined].filter((isSet) => isSet === true).length > 1)
     throw invalidArgument('use only one of list, history and at');

@@ -128,9 +128,16 @@ type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
  * from a complete snapshot.
  */
 function formatSnapshot(snapshot: SnapshotDelivery, clusterEpoch: string): string {
-  const { revision, complete, resync, isEpochChanged: epochChanged, restarted } = snapshot;
+  const {
+    revision,
+    complete,
+    resync,
+    isEpochChanged: epochChanged,
+    restarted,
+    epochAgeMs = 0,
+  } = snapshot;
   const nodes = snapshot.nodes.map(toSnapshotNodeMessage);
-  const message = { nodes, revision, complete, resync, epochChanged, restarted };
+  const message = { nodes, revision, complete, resync, epochChanged, restarted, epochAgeMs };
   const data = JSON.stringify(toJson('Snapshot', message));
   return formatSseEvent('snapshot', data, complete ? { clusterEpoch, revision } : undefined);
 }

@@ -15,7 +15,10 @@ export const integerParam = (description: string): JsonSchema => ({
   description,
 });
 
-export const WATCH = booleanParam('stream server-sent events, like accept: text/event-stream');
+export const WATCH_PARAMETERS = {
+  watch: booleanParam('stream server-sent events, like accept: text/event-stream'),
+  heartbeatIntervalMs: integerParam('with watch: send a `heartbeat` event at this interval'),
+};
 const LAST_ID = stringParam('id of the last event received; the stream resumes after it');
 export const RESUME_HEADERS = {
   'last-event-id': LAST_ID,

@@ -41,6 +41,8 @@ export interface DiscoveryDeps {
   readonly streams: EventStreamDeps;
   /** Returns how old a state without `staleMs` may be, or undefined while it is current. */
   readonly getStaleAgeMs?: () => number | undefined;
+  /** Returns the time since the cluster resumed after a restore or recovery, or 0 if it had none. */
+  readonly getEpochAgeMs: () => number;
 }
 
 /** The dependencies of a member's route handlers. */

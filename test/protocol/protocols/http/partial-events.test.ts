@@ -25,7 +25,11 @@ async function readStream(use: (stream: EventStream, heartbeat: () => void) => v
       heartbeat = callback;
       return () => {};
     };
-    const context = { env: { incoming, outgoing }, get: () => ({ identities: [] }) };
+    const context = {
+      req: { query: () => undefined },
+      env: { incoming, outgoing },
+      get: () => ({ identities: [] }),
+    };
     const stream = new EventStream(context as unknown as Context<HttpEnv>, {
       deps: { nowMs: () => 0, wallMs: () => 0 },
       ticker: { add } as SharedTicker,
