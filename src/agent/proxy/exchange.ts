@@ -31,6 +31,7 @@ import {
   getFramingHeader,
   getTrailerHeader,
   hasBody,
+  hasExpectation,
 } from './headers.js';
 import * as limits from './limits.js';
 import { createNotAServiceError, ProxyError, toProxyError } from './proxy-error.js';
@@ -272,10 +273,12 @@ export class Exchange implements CallHandler {
     const target = this.#target;
     const { rawHeaders, headers, method } = this.#request;
     const isExternal = target.service === undefined;
+    const replaced = isExternal ? REPLACED_FOR_EXTERNAL : REPLACED_FOR_SERVICE;
+    const ignoresExpect = headers.expect !== undefined && !hasExpectation(this.#request);
     const forwarded = [
       'Host',
       this.#getHost(),
-      ...getEndToEndHeaders(rawHeaders, isExternal ? REPLACED_FOR_EXTERNAL : REPLACED_FOR_SERVICE),
+      ...getEndToEndHeaders(rawHeaders, ignoresExpect ? [...replaced, 'expect'] : replaced),
       ...getFramingHeader(this.#request, method!),
       ...getTrailerHeader(this.#request),
     ];
@@ -295,7 +298,7 @@ export class Exchange implements CallHandler {
   }
 
   #onContinue(): void {
-    if (this.#hasContinued || this.#request.headers.expect === undefined) return;
+    if (this.#hasContinued || !hasExpectation(this.#request)) return;
     this.#hasContinued = true;
     this.#response.writeContinue();
   }

@@ -49,6 +49,21 @@ export function hasBody({ headers }: Message): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > 0;
 }
 
+/** HTTP/1.0 has no interim responses, so its Expect must be ignored (RFC 9110, section 10.1.1). */
+export function hasExpectation({ headers, httpVersion }: IncomingMessage): boolean {
+  return headers.expect !== undefined && httpVersion === '1.1';
+}
+
+/**
+ * Java's HttpClient offers HTTP/2 with its requests, and Apache's offers TLS. Accepting would bind
+ * all later requests to one instance, so these offers are ignored.
+ */
+const IGNORED_UPGRADE = /^(h2c$|TLS\/)/i;
+
+export function isUpgradeRequest(request: Message): boolean {
+  return !hasBody(request) && !IGNORED_UPGRADE.test(request.headers.upgrade ?? '');
+}
+
 const METHODS_WITHOUT_CONTENT = /^(GET|HEAD|DELETE|OPTIONS|TRACE)$/;
 
 /** Returns the header that a forwarded request needs so that its body is framed as received. */

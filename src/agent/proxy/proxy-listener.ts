@@ -13,7 +13,7 @@ import type { Listener } from '../context.js';
 import { AdmissionQueue } from './admission-queue.js';
 import type { ProxiedConnection } from './backlog-limiter.js';
 import { Exchange, type FixedRoute } from './exchange.js';
-import { formatHead, hasBody } from './headers.js';
+import { formatHead, isUpgradeRequest } from './headers.js';
 import * as limits from './limits.js';
 import { ProxyError } from './proxy-error.js';
 import { parseServiceHost } from './request-target.js';
@@ -244,9 +244,7 @@ export class ProxyListener implements Listener {
       keepAliveTimeout: limits.CLIENT_IDLE_MS,
       maxHeaderSize: limits.HEADER_BYTES_MAX,
       requireHostHeader: false,
-      // Java's HttpClient offers HTTP/2 with every request. Accepting would bind all its later
-      // requests to one instance, so the offer is ignored.
-      shouldUpgradeCallback: (request) => !hasBody(request) && request.headers.upgrade !== 'h2c',
+      shouldUpgradeCallback: isUpgradeRequest,
     });
     // Forward all headers. Their total size is still limited.
     server.maxHeadersCount = 0;

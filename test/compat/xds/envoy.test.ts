@@ -340,6 +340,8 @@ test("Envoy accepts the headers, trailers, versions and upgrades that the agent'
   expect(await send('GET / HTTP/1.0\r\nhost: echo')).toMatch(/^HTTP\/1.0 200/);
   const chunked = 'POST / HTTP/1.1\r\nhost: echo\r\ntransfer-encoding: chunked';
   expect(await send(chunked, '0\r\nsum: 1\r\n\r\n')).toContain('sum: 1');
+  for (const upgrade of ['TLS/1.2', 'TLS/1.3', 'h2c'])
+    expect(await request(port, 'echo', { connection: 'upgrade', upgrade }), upgrade).toBe('a');
   const headers = { host: 'echo', connection: 'upgrade', upgrade: 'websocket' };
   const outgoing = get({ host: '127.0.0.1', port, headers });
   const [response] = await Promise.race([once(outgoing, 'upgrade'), once(outgoing, 'response')]);

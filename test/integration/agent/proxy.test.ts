@@ -198,6 +198,33 @@ describe('forwarding', () => {
     expect(await rejected.closed).toMatch(/^HTTP\/1.1 413/);
   });
 
+  test('an HTTP/1.0 client gets no interim response, and its Expect is ignored', async () => {
+    const server = http.createServer((request, response) => {
+      response.writeContinue();
+      response.writeEarlyHints({ link: '</a>; rel=preload' });
+      request.resume().on('end', () => response.end(`expect: ${request.headers.expect}`));
+    });
+    await fixture.register('web', await listen(server));
+    const { socket, closed } = connectRaw(fixture.port);
+    socket.write(
+      'POST / HTTP/1.0\r\nHost: web.localhost\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\nbody',
+    );
+    expect(await closed).toMatch(/^HTTP\/1.1 200 .*expect: undefined$/s);
+  });
+
+  test("an offer of TLS, as from Apache's HttpClient, is ignored and keeps the connection open", async () => {
+    const server = http.createServer(({ url, headers }, response) =>
+      response.end(`${url} ${headers.upgrade}`),
+    );
+    await fixture.register('web', await listen(server));
+    const client = connectRaw(fixture.port);
+    const head = 'HTTP/1.1\r\nHost: web.localhost\r\nConnection:';
+    client.socket.write(`GET /a ${head} Upgrade\r\nUpgrade: TLS/1.2\r\n\r\n`);
+    await client.waitFor('/a ');
+    client.socket.write(`GET /b ${head} close\r\n\r\n`);
+    expect(await client.closed).toMatch(/\/a undefined.*\/b undefined$/s);
+  });
+
   test('a WebSocket upgrade passes, with the bytes that follow both handshakes', async () => {
     const server = http.createServer().on('upgrade', (request, socket) => {
       const upgrade = `Connection: Upgrade\r\nUpgrade: ${request.headers.upgrade}`;

@@ -82,7 +82,12 @@ function buildListener(listen: string): object {
       // The following options accept what the agent's proxy accepts, and Envoy's defaults do not.
       max_request_headers_kb: ENVOY_HEADERS_KIB_MAX,
       common_http_protocol_options: { max_headers_count: ENVOY_HEADERS_MAX },
-      http_protocol_options: { accept_http_10: true, enable_trailers: true },
+      http_protocol_options: {
+        accept_http_10: true,
+        enable_trailers: true,
+        // Apache's HttpClient offers TLS with each GET, which Envoy would reject with 403.
+        ignore_http_11_upgrade: [{ prefix: 'TLS/', ignore_case: true }],
+      },
       upgrade_configs: [{ upgrade_type: 'websocket' }],
       // A day is the longest `proxy.responseTimeoutMs`. The default ends a quiet call in 5 minutes.
       stream_idle_timeout: '86400s',
