@@ -5,11 +5,14 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
+	"maps"
 	"math/rand"
 	"os"
 	"os/signal"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -52,12 +55,70 @@ func authContext() context.Context {
 	return context.Background()
 }
 
-// withFailover retries call on each member in turn until it is cancelled or fails permanently.
-func withFailover(members []string, call func(pb.CatalogClient) error) {
+const (
+	heartbeatMs           = 1000
+	silenceTimeout        = 3 * heartbeatMs * time.Millisecond
+	slowestBytesPerSecond = 16384
+)
+
+type response interface{ GetHeartbeat() *pb.Heartbeat }
+
+type stream[R response] interface{ Recv() (R, error) }
+
+// receive opens a stream and handles its messages except heartbeats, until it ends or its member hangs.
+func receive[R response](open func() (stream[R], error), handle func(R)) error {
+	inbox, ended, done := make(chan R), make(chan error, 1), make(chan struct{})
+	defer close(done)
+	go func() {
+		messages, err := open()
+		for err == nil {
+			var message R
+			if message, err = messages.Recv(); err == nil {
+				select {
+				case inbox <- message:
+				case <-done:
+				}
+			}
+		}
+		ended <- err
+	}()
+	timeout, hasHeartbeats := time.After(silenceTimeout), false // an older member sends none
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case <-timeout:
+			return errors.New("the member has sent no heartbeat")
+		case message := <-inbox:
+			heartbeat := message.GetHeartbeat()
+			if heartbeat == nil {
+				handle(message)
+			}
+			timeout, hasHeartbeats = nil, hasHeartbeats || heartbeat != nil
+			if hasHeartbeats {
+				transferTime := time.Duration(heartbeat.GetNextMessageBytes()) * time.Second / slowestBytesPerSecond
+				timeout = time.After(silenceTimeout + transferTime)
+			}
+		}
+	}
+}
+
+// withFailover streams from each member in turn until the call is cancelled or fails permanently.
+func withFailover[R response](members []string, open func(pb.CatalogClient) (stream[R], error), handle func(pb.CatalogClient, R)) {
+	var current *grpc.ClientConn // stays open until another member has responded, because closing deregisters
 	for attempt := 0; ; attempt++ {
 		conn := connect(members[attempt%len(members)])
-		err := call(pb.NewCatalogClient(conn))
-		conn.Close()
+		catalog := pb.NewCatalogClient(conn)
+		err := receive(func() (stream[R], error) { return open(catalog) }, func(message R) {
+			if current != nil && current != conn {
+				current.Close()
+			}
+			current = conn
+			handle(catalog, message)
+		})
+		if conn != current {
+			conn.Close()
+		}
 		switch status.Code(err) {
 		case codes.Aborted, codes.AlreadyExists, codes.InvalidArgument, codes.PermissionDenied:
 			log.Fatal(err) // a retry would fail again or undo a deliberate deregistration
@@ -79,19 +140,17 @@ func newRegistration(service string, port uint32) *registration {
 	ctx, cancel := context.WithCancel(authContext())
 	return &registration{ctx: ctx, cancel: cancel, request: &pb.RegisterStreamRequest{
 		Service: service, Id: fmt.Sprintf("go-%d", port), Address: "127.0.0.1", Port: port,
+		HeartbeatIntervalMs: heartbeatMs,
 	}}
 }
 
-func (r *registration) register(catalog pb.CatalogClient) error {
-	stream, err := catalog.RegisterStream(r.ctx, r.request)
-	for err == nil {
-		var response *pb.RegisterStreamResponse
-		if response, err = stream.Recv(); err == nil {
-			r.catalog.Store(catalog)
-			fmt.Println("registered", response.State, response.Instance.Url)
-		}
-	}
-	return err
+func (r *registration) open(catalog pb.CatalogClient) (stream[*pb.RegisterStreamResponse], error) {
+	return catalog.RegisterStream(r.ctx, r.request)
+}
+
+func (r *registration) handle(catalog pb.CatalogClient, response *pb.RegisterStreamResponse) {
+	r.catalog.Store(catalog)
+	fmt.Println("registered", response.State, response.Instance.Url)
 }
 
 // deregister drains the instance, waits for callers to switch, then cancels the stream.
@@ -110,15 +169,20 @@ func (r *registration) deregister() {
 }
 
 type view struct {
-	instances map[string]*pb.Instance
-	chunks    map[string]*pb.Instance
-	revision  uint64
-	epoch     string
+	service     string
+	instances   map[string]*pb.Instance
+	chunks      map[string]*pb.Instance
+	revision    uint64
+	epoch       string // that of the list and its revision
+	streamEpoch string
+
+	earlier      map[string]*pb.Instance // the list from before a restore
+	earlierUntil time.Time
 }
 
-func (v *view) apply(message *pb.SubscribeResponse) {
-	if message.ClusterEpoch != "" && message.ClusterEpoch != v.epoch {
-		v.epoch, v.revision = message.ClusterEpoch, 0 // revisions do not carry across epochs
+func (v *view) apply(_ pb.CatalogClient, message *pb.SubscribeResponse) {
+	if message.ClusterEpoch != "" { // the first message of a stream
+		v.streamEpoch, v.chunks = message.ClusterEpoch, map[string]*pb.Instance{}
 	}
 	switch kind := message.Kind.(type) {
 	case *pb.SubscribeResponse_Snapshot:
@@ -128,12 +192,18 @@ func (v *view) apply(message *pb.SubscribeResponse) {
 		if kind.Snapshot.More {
 			return
 		}
+		if v.streamEpoch != v.epoch {
+			v.changeEpoch(v.streamEpoch, time.Duration(kind.Snapshot.EpochAgeMs)*time.Millisecond)
+		}
 		v.instances, v.chunks = v.chunks, map[string]*pb.Instance{}
 		v.revision = kind.Snapshot.Revision
 	case *pb.SubscribeResponse_Changes:
 		for _, change := range kind.Changes.Changes {
 			if change.Type == pb.ChangeType_CHANGE_TYPE_LEAVE {
 				delete(v.instances, change.Instance.Id)
+				if change.Reason != "restored" {
+					delete(v.earlier, change.Instance.Id)
+				}
 			} else {
 				v.instances[change.Instance.Id] = change.Instance
 			}
@@ -153,10 +223,36 @@ func (v *view) apply(message *pb.SubscribeResponse) {
 	}
 }
 
+// changeEpoch keeps the list for the first minute after a restore, because it is newer than the backup.
+func (v *view) changeEpoch(epoch string, age time.Duration) {
+	isRestore := strings.Split(epoch, ".")[0] == strings.Split(v.epoch, ".")[0]
+	for _, instance := range v.chunks {
+		isRestore = isRestore || slices.Contains(instance.Reasons, "restored")
+	}
+	v.earlier, v.earlierUntil, v.epoch = v.listed(), time.Time{}, epoch
+	if isRestore && len(v.earlier) > 0 {
+		v.earlierUntil = time.Now().Add(time.Minute - age)
+	}
+}
+
+// listed returns the instances by ID. After a restore, those known only from the backup are omitted.
+func (v *view) listed() map[string]*pb.Instance {
+	if time.Now().After(v.earlierUntil) {
+		return v.instances
+	}
+	listed := maps.Clone(v.earlier)
+	for id, instance := range v.instances {
+		if !slices.Contains(instance.Reasons, "restored") {
+			listed[id] = instance
+		}
+	}
+	return listed
+}
+
 // endpoints returns the instances that receive traffic, in registration order.
 func (v *view) endpoints() []*pb.Instance {
 	order := []*pb.Instance{}
-	for _, instance := range v.instances {
+	for _, instance := range v.listed() {
 		if instance.State == pb.InstanceState_INSTANCE_STATE_UP && instance.Weight > 0 {
 			order = append(order, instance)
 		}
@@ -189,20 +285,9 @@ func (v *view) urls() []string {
 	return urls
 }
 
-func (v *view) watch(service string) func(pb.CatalogClient) error {
-	return func(catalog pb.CatalogClient) error {
-		v.chunks = map[string]*pb.Instance{}
-		request := &pb.SubscribeRequest{Service: service, AfterRevision: v.revision}
-		ctx := metadata.AppendToOutgoingContext(authContext(), "rollcall-cluster-epoch", v.epoch)
-		messages, err := catalog.Subscribe(ctx, request)
-		for err == nil {
-			var message *pb.SubscribeResponse
-			if message, err = messages.Recv(); err == nil {
-				v.apply(message)
-			}
-		}
-		return err
-	}
+func (v *view) open(catalog pb.CatalogClient) (stream[*pb.SubscribeResponse], error) {
+	request := &pb.SubscribeRequest{Service: v.service, AfterRevision: v.revision, HeartbeatIntervalMs: heartbeatMs}
+	return catalog.Subscribe(metadata.AppendToOutgoingContext(authContext(), "rollcall-cluster-epoch", v.epoch), request)
 }
 
 func main() {
@@ -211,10 +296,10 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	v := &view{instances: map[string]*pb.Instance{}}
-	go withFailover(members, v.watch(service))
+	v := &view{service: service, instances: map[string]*pb.Instance{}}
+	go withFailover(members, v.open, v.apply)
 	reg := newRegistration(service, uint32(port))
-	go withFailover(members, reg.register)
+	go withFailover(members, reg.open, reg.handle)
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	<-stop

@@ -4,28 +4,37 @@ Usage: python3 server.py SERVICE PORT MEMBER...
 """
 import http.server, itertools, random, signal, sys, threading, time
 import grpc
-from connection import FINAL, auth, connect
+from connection import FINAL, HEARTBEAT_MS, auth, connect, receive
 from rollcall.v1 import catalog_pb2 as pb, catalog_pb2_grpc as rpc
 
 service, port, members = sys.argv[1], int(sys.argv[2]), sys.argv[3:]
 # Reusing the ID, address and port on every attempt preserves the registration.
 request = pb.RegisterStreamRequest(service=service, id=f"py-{port}", address="127.0.0.1", port=port)
+request.heartbeat_interval_ms = HEARTBEAT_MS
 stopping = threading.Event()
 
 
 def register():
     """Keeps the instance registered across member failures until `shut_down` is called."""
     global catalog, call
+    registered = None  # stays open until another member has responded, because closing deregisters
     for attempt in itertools.count():
-        with connect(members[attempt % len(members)]) as channel:
-            catalog = rpc.CatalogStub(channel)
-            call = catalog.RegisterStream(request, metadata=auth)
-            try:
-                for response in call:
-                    print(pb.InstanceState.Name(response.state), response.instance.url, flush=True)
-            except grpc.RpcError as error:
-                if stopping.is_set() or error.code() in FINAL:
-                    return print("deregistered:", error.details(), flush=True)
+        channel = connect(members[attempt % len(members)])
+        catalog = rpc.CatalogStub(channel)
+        call = catalog.RegisterStream(request, metadata=auth)
+        try:
+            for response in receive(call):
+                if registered not in (None, channel):
+                    registered.close()
+                registered = channel
+                print(pb.InstanceState.Name(response.state), response.instance.url, flush=True)
+        except grpc.RpcError as error:
+            if stopping.is_set() or error.code() in FINAL:
+                return print("deregistered:", error.details(), flush=True)
+        except TimeoutError as error:
+            print(error, file=sys.stderr)
+        if channel is not registered:
+            channel.close()
         time.sleep(random.uniform(0, 0.2))
 
 

@@ -1,11 +1,15 @@
 /**
  * Tests the programs of docs/examples/without-sdk, built as docs/guides/without-sdk.md describes.
- * They keep their registration and instance list when the leader is killed, and are deregistered
- * when they are killed themselves.
+ * They keep their registration and instance list when a member is killed, hangs or is restored, and
+ * are deregistered when they are killed themselves.
  */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { beforeAll, expect, onTestFinished, type TestContext, test } from 'vitest';
-import { type DocsMembers, startDocsMembers } from '../../support/docs/cluster.js';
+import { connect } from '../../support/client/connect.js';
+import { type DocsMembers, isSecured, startDocsMembers } from '../../support/docs/cluster.js';
 import { freePorts } from '../../support/network/ports.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import {
   buildGo,
   buildJava,
@@ -19,6 +23,7 @@ import {
   Program,
   removeDir,
 } from '../../support/system/languages.js';
+import { Processes } from '../../support/system/processes.js';
 
 const localUrl = (port: number) => `http://127.0.0.1:${port}`;
 
@@ -136,6 +141,98 @@ test(
     await registrant.until(/^registered INSTANCE_STATE_UP /, from);
   },
   COMPILE_TIMEOUT_MS,
+);
+
+const LANGUAGES = [
+  { name: 'Python', id: 'py', describeMissing: describeMissingPythonTools, build: buildPython },
+  { name: 'Go', id: 'go', describeMissing: describeMissingGoTools, build: buildGo },
+  { name: 'Java', id: 'java', describeMissing: describeMissingJavaTlsTools, build: buildJava },
+];
+const REGISTERED = /INSTANCE_STATE_UP /;
+
+test.for(LANGUAGES)(
+  'the $name example leaves a hung member before its session ends, and stays registered when that resumes',
+  { timeout: COMPILE_TIMEOUT_MS },
+  async ({ name, id, describeMissing, build }, context) => {
+    const missingTools = describeMissing();
+    if (missingTools !== undefined) return skipMissing(context, missingTools);
+    const { command, cwd } = build(createTestDir());
+    const { cluster, env } = await startCluster();
+    const { admin, processes } = cluster;
+    const { leader } = await admin.status();
+    const follower = processes.members.findLast((member) => member.name !== leader)!;
+    const members = [...new Set([follower.clientAddress, ...cluster.endpoints])];
+    const [port] = await freePorts(1);
+    const registrant = run([...command, 'web', `${port}`, ...members], cwd, env);
+    const subscriber =
+      name === 'Python'
+        ? run([command[0]!, '-u', 'subscribe.py', 'web', ...members], cwd, env)
+        : registrant;
+    await registrant.until(REGISTERED);
+    if (name !== 'Java') await subscriber.until(new RegExp(`\\[.*:${port}`));
+    const listInstances = async () => (await admin.instances('web')).instances;
+    const [before] = await listInstances();
+    const listSessions = () => Array.fromAsync(admin.admin.sessions());
+    // On a busy machine, a program that starts slowly may have moved on from the follower.
+    const session = (await listSessions()).findLast(({ nodes }) => nodes === 1)!;
+    expect(session.timeoutMs).toBe(10_000);
+
+    const from = registrant.lines.length;
+    processes.signal(session.member, 'SIGSTOP');
+    await registrant.until(REGISTERED, from);
+    await admin.register('web', { address: '127.0.0.1', port: 9999 }, { id: 'z', static: true });
+    if (name !== 'Java') await subscriber.until(/:9999/);
+    processes.signal(session.member, 'SIGCONT');
+    await expect
+      .poll(listSessions, { timeout: WAIT_TIMEOUT_MS })
+      .not.toContainEqual(expect.objectContaining({ id: session.id }));
+    expect((await listInstances())[0]).toMatchObject({
+      id: `${id}-${port}`,
+      sequence: before!.sequence,
+      state: 'UP',
+    });
+  },
+);
+
+test.for(LANGUAGES.slice(0, 2))(
+  'after a restore, the $name example prefers its own list to that of the backup',
+  { timeout: COMPILE_TIMEOUT_MS },
+  async ({ name, describeMissing, build }, context) => {
+    if (isSecured()) return;
+    const missingTools = describeMissing();
+    if (missingTools !== undefined) return skipMissing(context, missingTools);
+    const { command, cwd } = build(createTestDir());
+    const cluster = await startDocsMembers();
+    onTestFinished(() => cluster.close());
+    const { processes, endpoints } = cluster;
+    const cli = Object.assign(new Processes(), { endpoints });
+    const register = async (port: number) => {
+      const client = connect(endpoints, { timeoutMs: WAIT_TIMEOUT_MS });
+      await client.register('web', { address: '127.0.0.1', port }, { static: port > 1111 });
+      return client;
+    };
+    const file = join(cwd, 'cluster.backup');
+    const stopped = await register(1111);
+    expect(await cli.run('backup', 'save', file)).toMatchObject({ code: 0 });
+    await stopped.close();
+    await (await register(2222)).close();
+    const program =
+      name === 'Python' ? [command[0]!, '-u', 'subscribe.py', 'web'] : [...command, 'web', '8802'];
+    const subscriber = run([...program, ...endpoints], cwd, process.env);
+    await subscriber.until(/:2222/);
+
+    const from = subscriber.lines.length;
+    const { dataDir } = processes.member('r1');
+    await processes.killAll();
+    rmSync(dataDir, { recursive: true });
+    const restored = await cli.run('backup', 'restore', file, '--to', dataDir, '--name', 'r1');
+    expect(restored).toMatchObject({ code: 0 });
+    await processes.startAll();
+    await using owner = await register(3333);
+    expect(await subscriber.until(/:3333/, from)).toContain(':2222');
+    expect(subscriber.lines.join()).not.toContain(':1111');
+    expect((await owner.instances('web')).instances.map(({ port }) => port)).toContain(1111);
+  },
 );
 
 function skipMissing(context: TestContext, description: string): void {
