@@ -59,6 +59,13 @@ export function toCallError(status: CallStatus, endpoint: string): RollcallError
   }
   const options = { outcome: 'unknown', endpoint } as const;
   const text = `${endpoint}: ${details}`;
+  // A member that is short of memory resets a new stream, because a status would take more.
+  if (code === STATUS.resourceExhausted && trailers === undefined)
+    return new RollcallError(
+      'OVERLOADED',
+      `${endpoint}: the member has no capacity for another call: retry, or try another member`,
+      options,
+    );
   // One side could not process a message. A retry on another member may fail in the same way.
   if (code === STATUS.internal || code === STATUS.resourceExhausted)
     return new RollcallError('PROTOCOL', text, options);

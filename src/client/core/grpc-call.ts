@@ -26,7 +26,7 @@ export interface CallListener<Response> {
 }
 
 const TOO_LARGE: CallStatus = {
-  code: STATUS.resourceExhausted,
+  code: STATUS.internal,
   details: `received a message of more than ${RECEIVE_BYTES_MAX} bytes`,
 };
 

@@ -15,10 +15,12 @@ import {
 import { status } from '@grpc/grpc-js';
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import type { ConnectionFence } from '../../common/model/command.js';
+import { overloadedError } from '../../common/model/errors.js';
 import { createFrameHeader, frameMessage, MessageReader } from '../../common/rpc/grpc-framing.js';
 import type { Method } from '../../common/rpc/message-types.js';
 import { TransferTimer } from '../../common/rpc/transfer-timer.js';
 import { getSendBudget, type SendBudget } from '../send-budget.js';
+import { toCallStatus } from './error-status.js';
 import { UNAUTHORIZED_REQUEST_MS_MAX } from './limits.js';
 
 /** The parts of a service definition's method that the wire layer uses. */
@@ -98,10 +100,8 @@ const COPIED_BYTES_MAX = 64 * 1024;
 const OK: WireStatus = { code: status.OK, details: '' };
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc+proto' };
 const TOO_LARGE = { code: status.RESOURCE_EXHAUSTED, details: 'the message is too large' };
-const TOO_MANY_PARTIAL_REQUESTS = {
-  code: status.RESOURCE_EXHAUSTED,
-  details: 'too many incomplete requests from this client: finish sending some first',
-};
+const TOO_MANY_PARTIAL_REQUESTS =
+  'too many incomplete requests from this client for the available memory: retry, or try another member';
 /** gRPC requires the header, by which a client tells this rejection from an unknown method. */
 const COMPRESSED: WireStatus = {
   code: status.UNIMPLEMENTED,
@@ -375,7 +375,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     this.#heldChunks ??= [];
     this.#heldChunks.push(chunk);
     if (!this.#setBufferedBytes(this.#bufferedRequestBytes + (chunk?.length ?? 0)))
-      this.#finish(TOO_MANY_PARTIAL_REQUESTS);
+      this.#finish(toCallStatus(overloadedError(TOO_MANY_PARTIAL_REQUESTS)));
   }
 
   #onData(chunk: Buffer): void {
@@ -386,7 +386,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
       ? 0
       : messages.reduce((sum, { length }) => sum + length, 0);
     if (!this.#setBufferedBytes(this.#reader.bufferedBytes + unaryRequestBytes))
-      return this.#finish(TOO_MANY_PARTIAL_REQUESTS);
+      return this.#finish(toCallStatus(overloadedError(TOO_MANY_PARTIAL_REQUESTS)));
     const ageMs = this.#transferTimer.recordChunk(messages.length, this.#reader.bufferedBytes);
     if (ageMs !== undefined) {
       this.connection.onTransfer(chunk.length);
