@@ -14,7 +14,7 @@ import { LINK_BYTES_MAX, LINK_COPIES_MAX, SERVICE_COPIES_MAX } from './limits.js
 import { measureNodes, RemoteService, type Usage } from './remote-service.js';
 
 export interface RemoteClient
-  extends Pick<InternalClient, 'admin' | 'watchExports' | 'reportLag' | 'close'> {
+  extends Pick<InternalClient, 'admin' | 'watchExports' | 'reportLag' | 'isLoading' | 'close'> {
   /** Returns whether the files from which the client got its credentials have changed since. */
   hasOutdatedCredentials?(): Promise<boolean>;
 }
@@ -123,6 +123,8 @@ export class RemoteRegion {
         if (!subscription.active && time.nowMs() >= subscription.retryAtMs)
           this.#subscribe(client, subscription);
     } catch (error) {
+      // The request may have waited behind a snapshot, which a new client would start again.
+      if (isRollcallError(error, 'TIMEOUT') && this.#client?.isLoading()) return;
       this.#disconnect(this.#describeFailure(error));
     } finally {
       this.#verifyAtMs = time.nowMs() + VERIFY_PAUSE_MS;

@@ -53,9 +53,6 @@ export function addCall(program: Command): void {
     ]);
 }
 
-/** Timeout for loading the instance list. Long enough to cover a leader election. */
-const VIEW_TIMEOUT_MS = 5_000;
-
 /**
  * Subscribes to the service and waits for its instance list, which may be empty. Fails quickly if
  * the cluster is unreachable. If no instance is routable, confirms that with a quorum read; if the
@@ -64,7 +61,7 @@ const VIEW_TIMEOUT_MS = 5_000;
 async function openServiceView(client: Client, service: string): Promise<Discovery> {
   await client.ready();
   const view = client.discover(service);
-  await view.ready({ min: 0, timeoutMs: VIEW_TIMEOUT_MS });
+  await view.ready({ min: 0 });
   if (route(view.instances).endpoints.length === 0) await client.instances(service);
   if (view.instances.length === 0) await warnIfUnknownService(client, service);
   if (view.state === 'STALE') note(`${service}: ${STALE_NOTE}`);

@@ -63,7 +63,7 @@ export const largeCatalog: Scenario = {
     network.hosts.run('far', MAIN, ...mirror, '--endpoints', target.endpoint);
     const isCopied = async () => {
       const services = await runCli(network, 'far', target, 'services', '-o', 'json');
-      return services.includes(`"up": ${CATALOG.instances}`);
+      return JSON.parse(services)[0]?.up === CATALOG.instances;
     };
     await until(isCopied, 'all instances are copied', TRANSFER_TIMEOUT_MS, 2_000);
 

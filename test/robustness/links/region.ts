@@ -21,7 +21,7 @@ export const region: Scenario = {
 
     const before = network.countBytes();
     const output = await runInEast('add', 'west', '--from', west.endpoint, '--services', 'web');
-    expect(output).toContain('web: 5,000 copies');
+    expect(output).toContain('web: 5000 copies');
     expectSentOnce(network.countBytes(before).toFar, CATALOG.bytes);
 
     await runCli(network, 'near', west, 'deregister', 'web/web-1');

@@ -7,7 +7,7 @@ import type { Member } from './scenario.js';
 export const PROGRAMS = join(import.meta.dirname, '../../support/programs/links');
 export const MIB = 1024 * 1024;
 /** The number of instances that the step `instances` registers, and their size in a snapshot. */
-export const CATALOG = { instances: 5_000, bytes: 5_000 * 400 };
+export const CATALOG = { instances: 5_000, bytes: 5_000 * 600 };
 /** Allows for the headers of packets, and for heartbeats and statuses during a slow transfer. */
 const OVERHEAD = 1.35;
 

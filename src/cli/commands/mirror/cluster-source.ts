@@ -1,7 +1,8 @@
 /** Mirror source that reads another Rollcall cluster through a single watch on its catalog. */
 
+import { connectInternal } from '../../../client/connect.js';
 import { findTls } from '../../../client/find-endpoints.js';
-import { type Client, type ClientOptions, connect } from '../../../client/index.js';
+import type { Client, ClientOptions } from '../../../client/index.js';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { isOwnIdentity } from '../../../common/model/access.js';
 import { getDisplayState, type Instance } from '../../../common/model/instance.js';
@@ -74,7 +75,7 @@ export class ClusterSource implements MirrorSource {
 
   async *watch(signal: AbortSignal): AsyncGenerator<SourceListReader> {
     const options = toSourceOptions(this.#env);
-    await using client = connect(this.#endpoints, options);
+    await using client = connectInternal(this.#endpoints, options);
     // Start with a linearizable read, because a partitioned member would serve stale state.
     await client.get(SERVICES_ROOT, { signal });
     const identity = await readIdentity(client, options, signal);
@@ -84,10 +85,13 @@ export class ClusterSource implements MirrorSource {
     const watch = client.watch(SERVICES_ROOT, { scope: 'subtree', signal });
     let hasSnapshot = false;
     let staleTimer: NodeJS.Timeout | undefined;
+    // A confirmation can wait behind a large snapshot, which a new watch would start again.
+    const closeUnlessLoading = () =>
+      void (client.isLoading() ? staleTimer?.refresh() : watch.close());
     try {
       for await (const event of watch) {
         clearTimeout(staleTimer);
-        if (event.type === 'stale') staleTimer = setTimeout(() => void watch.close(), STALE_MS_MAX);
+        if (event.type === 'stale') staleTimer = setTimeout(closeUnlessLoading, STALE_MS_MAX);
         // A second snapshot means that the watch missed events. End the watch, so that the mirror
         // restarts it and gives missing instances the longer grace period, since they may be about
         // to re-register.

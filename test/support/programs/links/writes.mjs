@@ -22,7 +22,7 @@ const STEPS = {
     const register = (port) =>
       client.register(
         'web',
-        { address: endpoint.split(':')[0], port, metadata: { padding: randomBytes(100).toHex() } },
+        { address: endpoint.split(':')[0], port, tags: { padding: randomBytes(100).toHex() } },
         { static: true, id: `web-${port}` },
       );
     for (let port = 1; port <= 5_000; port += 250)

@@ -7,6 +7,7 @@ import type { RemoteClient } from '../../../../src/assembly/regions/remote-regio
 import type { SnapshotCheck } from '../../../../src/client/api/internal.js';
 import { TreeWatch } from '../../../../src/client/core/watch.js';
 import type * as wire from '../../../../src/common/gen/index.js';
+import { RollcallError } from '../../../../src/common/model/errors.js';
 import { createLag } from '../../../support/builders/lag.js';
 import { TestTime } from '../../../support/client/test-time.js';
 import { copy, RegionDriver } from '../../../support/state/regions.js';
@@ -19,6 +20,9 @@ class Link {
   readonly driver = RegionDriver.create();
   watch!: TreeWatch;
   writeCount = 0;
+  /** The error of the requests that verify the remote cluster. */
+  verifyError: RollcallError | undefined;
+  isLoading = false;
   #revision = 0;
   #importer: LinkImporter | undefined;
 
@@ -38,7 +42,13 @@ class Link {
   async changeLeader(): Promise<void> {
     const { time, driver } = this;
     const client = {
-      admin: { regions: async () => ({ local: 'west', clusterId: 'c' }) },
+      admin: {
+        regions: async () => {
+          if (this.verifyError !== undefined) throw this.verifyError;
+          return { local: 'west', clusterId: 'c' };
+        },
+      },
+      isLoading: () => this.isLoading,
       watchExports: (_: string, checkSnapshot: SnapshotCheck) => {
         this.watch = new TreeWatch(CONNECTION, '/services/web', { checkSnapshot });
         return this.watch;
@@ -94,6 +104,20 @@ test('a remote that loses its leader every second causes no write', async () => 
   }
   expect([link.writeCount, link.stored.state]).toEqual([1, 'current']);
 });
+
+test.for([true, false])(
+  'after a request times out, the link keeps its watch only if a snapshot is loading: %s',
+  async (isLoading) => {
+    const link = await Link.start();
+    await link.changeLeader();
+    link.sendSnapshot(['w2'], false);
+    link.isLoading = isLoading;
+    link.verifyError = new RollcallError('TIMEOUT', 'no response');
+    await link.time.advance(5_000);
+    expect(link.watch.isEnded).toBe(!isLoading);
+    expect(link.stored.error).toBe(isLoading ? '' : link.verifyError.message);
+  },
+);
 
 test('500 remote changes in a second are merged into at most 40 writes', async () => {
   const link = await Link.start();
