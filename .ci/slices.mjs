@@ -106,7 +106,7 @@ export const SLICES = {
     ],
   },
   'compat/rollouts': { debian: ['golang-go'] },
-  'compat/client': {},
+  'compat/client': { debian: ['nginx-light'] },
   'compat/secured': {
     debian: [
       'bind9-dnsutils',

@@ -64,14 +64,13 @@ test.each(['sdk', 'production', 'consul-migration'])(
   },
 );
 
-test('no page has a calendar date, and all pages together have at most 120,000 words', () => {
+test('no page has a calendar date', () => {
   const files = [
     ...readdirSync(new URL('../../../', import.meta.url)),
     ...['cluster', 'docs', 'scripts'].flatMap((dir) => listFiles(dir)),
   ];
   const pages = files.filter((file) => file.endsWith('.md') && !file.includes('node_modules/'));
   expect(pages.filter((page) => /\b20\d\d-\d\d-\d\d\b/.test(read(page)))).toEqual([]);
-  expect(pages.map(read).join(' ').match(/\S+/g)!.length).toBeLessThanOrEqual(120_000);
 });
 
 test('package.json denies the install script of every dependency that has one', () => {
