@@ -1,12 +1,5 @@
 /** Limits of the SDK, each with the reason for its value. */
 
-/** Assumed bound on the relative rate error of two monotonic clocks. */
-export const CLOCK_RATE_ERROR = 0.05;
-/**
- * Maximum number of concurrent holders of a semaphore. Each client that has waiters watches that
- * many nodes.
- */
-export const SEMAPHORE_LIMIT_MAX = 1_000;
 /** Stopped keys that one message confirms. With the longest list, it still fits a request. */
 export const STOPS_PER_MESSAGE_MAX = 1_000;
 /**

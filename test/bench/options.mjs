@@ -19,6 +19,8 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --seconds N         duration of one measurement (default: 5)
   --watchers N,N      numbers of subscribers for fanout (10,100,1000,3000)
   --waiters N,N       numbers of waiters for lock (10,100,1000)
+  --group-workers N,N numbers of workers for group (20,500)
+  --group-keys N,N    numbers of keys for group (1000,10000)
   --nodes N,N         numbers of nodes for memory and restart (200000)
   --catalogs N,N      the small and the large number of instances for growth (500,5000)
   --sessions N        number of sessions for zk-idle (9000)
@@ -51,6 +53,8 @@ const SETTING_FLAGS = {
   seconds: parsePositiveNumber,
   watchers: parseNumberList,
   waiters: parseNumberList,
+  'group-workers': parseNumberList,
+  'group-keys': parseNumberList,
   nodes: parseNumberList,
   catalogs: parseNumberList,
   sessions: parsePositiveNumber,

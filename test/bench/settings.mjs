@@ -11,6 +11,10 @@ const FULL = {
   watchers: [10, 100, 1000, 3000],
   callers: [10, 300],
   waiters: [10, 100, 1000],
+  groupWorkers: [20, 500],
+  groupKeys: [1000, 10_000],
+  /** The workers that `group` replaces to warm up, and again to measure. */
+  groupReplacements: 10,
   serviceSizes: [50, 5000],
   /** The sizes of the catalog in `features`. The CLI takes a value of 128 KiB at most. */
   featureSizes: [10, 1000],
@@ -60,6 +64,9 @@ const QUICK = {
   watchers: [20],
   callers: [3],
   waiters: [2],
+  groupWorkers: [2],
+  groupKeys: [12],
+  groupReplacements: 1,
   serviceSizes: [10],
   featureSizes: [3],
   featureCalls: { SDK: 1, REST: 1, CLI: 1 },

@@ -5,8 +5,9 @@
 
 import type { OpenSessionResponse } from '../../common/gen/index.js';
 import { UNCONFIRMED_SESSIONS_MAX } from '../../common/model/client-limits.js';
+import { CLOCK_RATE_ERROR } from '../../common/model/limits.js';
 import type { Delegator } from '../../common/model/session.js';
-import { CLOCK_RATE_ERROR, TCP_KEEPALIVE_MS } from '../limits.js';
+import { TCP_KEEPALIVE_MS } from '../limits.js';
 import type { ClientLogger, SessionDescription, SessionState, StoredSession } from '../types.js';
 import type { Entropy } from './entropy.js';
 import { toTransientLog } from './log.js';

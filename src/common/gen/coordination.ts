@@ -1,5 +1,111 @@
 /** Generated from proto/rollcall/v1/coordination.proto by scripts/proto.mjs: do not edit. */
+import type { Method } from '../rpc/message-types.js';
 import type { ErrorDetail } from './errors.js';
+import type { Heartbeat } from './tree.js';
+
+/**
+ * Each stream is one place in a queue. The place belongs to the secret in the first message, so a
+ * client keeps it by sending that message to any member before its lease ends.
+ */
+export type Coordination = {
+  /** Waits for a lock, a permit or leadership, and holds it. */
+  readonly Hold: Method<HoldRequest, HoldResponse>;
+  /** Joins a group, and shares keys with its other participants. */
+  readonly Participate: Method<ParticipateRequest, ParticipateResponse>;
+};
+
+export interface LeaseRequest {
+  /**
+   * In the first message: 16 to 64 random bytes. Use them for one place, and repeat them when you
+   * reconnect.
+   */
+  readonly secret: Uint8Array;
+  /**
+   * In the first message: the time without a renewal after which the place is lost, from 2000 to
+   * 600000. Default (0): 10000.
+   */
+  readonly timeoutMs: number;
+  /** In the first message: describes the client to operators, in at most 256 bytes. */
+  readonly label: string;
+  /**
+   * A number above all earlier ones, such as the client's monotonic clock in milliseconds. Send one
+   * in the first message, and then five times per timeout.
+   */
+  readonly renewal: number;
+  /** Gives the place up, with all its keys. Stop the work first. The stream then ends with OK. */
+  readonly leave: boolean;
+}
+
+/**
+ * Nothing that the client holds passes on until `duration_ms` after it *sent* this renewal, unless
+ * an operator intervenes. The client must stop its work at that time, by its own monotonic clock.
+ */
+export interface Lease {
+  readonly renewal: number;
+  /** The timeout, less an allowance for clocks that run at different rates. */
+  readonly durationMs: number;
+}
+
+export const HoldKind = {
+  /** A lock. */
+  UNSPECIFIED: 0,
+  LOCK: 1,
+  SEMAPHORE: 2,
+  ELECTION: 3,
+} as const;
+
+/** After the first message, only `lease` is read. */
+export interface HoldRequest {
+  /** The path of the lock, semaphore or election. Missing parents are created. */
+  readonly path: string;
+  /** The data of the client's node, such as a leader's address. Default: the label. */
+  readonly value: Uint8Array;
+  readonly lease: LeaseRequest | undefined;
+  /** If not 0, the member sends a message at least this often. At least 250. */
+  readonly heartbeatIntervalMs: number;
+  readonly kind: number;
+  /** For a semaphore: the number of permits, from 1 to 1000. */
+  readonly limit: number;
+}
+
+/** Every message but a heartbeat has the whole state. */
+export interface HoldResponse {
+  readonly lease: Lease | undefined;
+  /** The path of the client's node. */
+  readonly node: string;
+  /** Increases with each new holder. If it changes after a reconnection, the earlier place is lost. */
+  readonly fencingToken: number;
+  readonly isHolding: boolean;
+  /** Shows only that the member runs. It does not extend the lease. */
+  readonly heartbeat: Heartbeat | undefined;
+  /** Set in the first message that is not a heartbeat. */
+  readonly clusterEpoch: string;
+}
+
+/** After the first message, only `lease` and `keys` are read. */
+export interface ParticipateRequest {
+  /** The path of the group. Missing parents are created. */
+  readonly path: string;
+  /** What the other participants see, such as an address. Default: the label. */
+  readonly value: Uint8Array;
+  readonly lease: LeaseRequest | undefined;
+  /** If not 0, the member sends a message at least this often. At least 250. */
+  readonly heartbeatIntervalMs: number;
+  readonly keys: ShareRequest | undefined;
+}
+
+export interface ParticipateResponse {
+  /** Set in every message but a heartbeat. */
+  readonly lease: Lease | undefined;
+  /** The name of the participant's node. */
+  readonly participant: string;
+  /** Absent if only the lease has changed. */
+  readonly keys: ShareResponse | undefined;
+  /** Shows only that the member runs. It does not extend the lease. */
+  readonly heartbeat: Heartbeat | undefined;
+  /** Set in the first message that is not a heartbeat. */
+  readonly clusterEpoch: string;
+}
 
 /** A participant's message about its keys. Every field is optional. */
 export interface ShareRequest {

@@ -92,6 +92,8 @@ export interface Messages {
   Heartbeat: tree.Heartbeat;
   HistoryRequest: tree.HistoryRequest;
   HistoryResponse: tree.HistoryResponse;
+  HoldRequest: coordination.HoldRequest;
+  HoldResponse: coordination.HoldResponse;
   Host: catalog.Host;
   HostAgent: catalog.HostAgent;
   HostDrain: catalog.HostDrain;
@@ -116,6 +118,8 @@ export interface Messages {
   LargestNodesRequest: cluster.LargestNodesRequest;
   LargestNodesResponse: cluster.LargestNodesResponse;
   LeaderEvent: cluster.LeaderEvent;
+  Lease: coordination.Lease;
+  LeaseRequest: coordination.LeaseRequest;
   ListRequest: tree.ListRequest;
   ListResponse: tree.ListResponse;
   ListSessionsRequest: sessions.ListSessionsRequest;
@@ -140,6 +144,8 @@ export interface Messages {
   OverrideOf: catalog.OverrideOf;
   OverridesRequest: catalog.OverridesRequest;
   OverridesResponse: catalog.OverridesResponse;
+  ParticipateRequest: coordination.ParticipateRequest;
+  ParticipateResponse: coordination.ParticipateResponse;
   PauseRollout: release.PauseRollout;
   PeerProbe: cluster.PeerProbe;
   PollInterval: sessions.PollInterval;
@@ -280,6 +286,7 @@ export interface Services {
   Access: access.Access;
   Catalog: catalog.Catalog;
   Cluster: cluster.Cluster;
+  Coordination: coordination.Coordination;
   Sessions: sessions.Sessions;
   Tree: tree.Tree;
 }

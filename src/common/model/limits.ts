@@ -370,3 +370,10 @@ export const KEY_STUCK_MS = 10_000;
 export const KEY_PROBLEMS_MAX = 100;
 /** Maximum size of the error that is recorded for a failing key. */
 export const KEY_ERROR_BYTES_MAX = 256;
+/** Assumed bound on the relative rate error of two monotonic clocks. */
+export const CLOCK_RATE_ERROR = 0.05;
+/**
+ * Maximum number of concurrent holders of a semaphore. Each client that has waiters watches that
+ * many nodes.
+ */
+export const SEMAPHORE_LIMIT_MAX = 1_000;

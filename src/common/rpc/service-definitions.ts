@@ -25,6 +25,9 @@ export const services: Services = {
   get Sessions() {
     return getServiceDefinition('Sessions');
   },
+  get Coordination() {
+    return getServiceDefinition('Coordination');
+  },
   get Catalog() {
     return getServiceDefinition('Catalog');
   },

@@ -25,3 +25,5 @@ export const HEARTBEAT_INTERVAL_MS_MIN = 250;
  * waits 60 s.
  */
 export const HELD_SESSION_TIMEOUT_MS_MAX = 90_000;
+/** Estimated memory of a node in a member's copy of a wait queue. */
+export const QUEUE_NODE_BYTES = 400;

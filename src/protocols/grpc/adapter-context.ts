@@ -13,6 +13,7 @@ import type {
   ProtocolMetrics,
   ProtocolTlsConfig,
 } from '../api/protocol-adapter.js';
+import { QueueWatches } from '../api/queues/queue-watches.js';
 import { StreamRegistrations } from '../api/stream-registration.js';
 import type { ProtocolEnvironment } from '../environment.js';
 import { EpochInterceptor } from './epoch-interceptor.js';
@@ -34,6 +35,7 @@ export interface GrpcContext extends Omit<ApiContext, 'close'> {
   readonly longCalls: Set<LongCall>;
   readonly streamRegistrations: StreamRegistrations;
   readonly groups: GroupCoordinators;
+  readonly queues: QueueWatches;
   readonly backups: { inProgress: number };
   readonly writeBatcher: WriteBatcher;
   readonly diagnostics?: ProtocolContext['diagnostics'];
@@ -58,6 +60,7 @@ export function createContext(
     longCalls: new Set(),
     streamRegistrations: new StreamRegistrations(baseContext),
     groups: new GroupCoordinators(baseContext),
+    queues: new QueueWatches(baseContext),
     backups: { inProgress: 0 },
     writeBatcher: new WriteBatcher(deps),
   };

@@ -39,3 +39,8 @@ export const BACKUP_STALL_MS = CHECKPOINT_HELD_MS;
  * 128 kbit/s within a second.
  */
 export const UNANNOUNCED_MESSAGE_BYTES_MAX = 16 * 1024;
+/**
+ * Unsent bytes at which a stream of a lock or a group fails. A client that reads can be behind by
+ * the start and the stop of all its keys.
+ */
+export const COORDINATION_UNSENT_BYTES_MAX = 3 * 1024 * 1024;

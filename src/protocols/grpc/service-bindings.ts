@@ -26,6 +26,7 @@ import type { GrpcContext } from './adapter-context.js';
 import { backup } from './backup-handler.js';
 import { clusterHandlers } from './cluster-handlers.js';
 import { createConsulHandler } from './consul-handler.js';
+import { hold, participate } from './coordination-streams.js';
 import { FAST_TREE_OPERATIONS } from './fast-encoders.js';
 import {
   createTtlHandlers,
@@ -88,6 +89,10 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
   return [
     bindService('Tree', tree),
     bindService('Sessions', sessions),
+    bindService('Coordination', {
+      Hold: toStreamHandler(hold),
+      Participate: toStreamHandler(participate),
+    }),
     bindService('Catalog', catalog),
     bindService('Access', {
       ...unaryHandlers(context, 'Access', ACCESS_OPERATIONS),

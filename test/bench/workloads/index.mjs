@@ -15,6 +15,7 @@ import { far } from './far.mjs';
 import { features } from './features.mjs';
 import { fleet } from './fleet.mjs';
 import { follow } from './follow.mjs';
+import { group } from './group.mjs';
 import { growth } from './growth.mjs';
 import { incident } from './incident.mjs';
 import { consulList } from './list.mjs';
@@ -41,6 +42,7 @@ export const WORKLOADS = [
   features,
   far,
   lock,
+  group,
   fanout,
   zkSet,
   zkIdle,

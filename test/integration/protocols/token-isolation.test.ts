@@ -76,6 +76,7 @@ const PRECONDITIONS: Readonly<Record<string, string>> = {
   'GET /v1/agent/health/service/id/:id{.+}': 'maintenance',
   'GET /v1/agent/health/service/name/:name': 'maintenance',
   attach: 'WRONG_SECRET',
+  'Sessions.Touch': 'NO_SESSION',
   updateInstance: 'REPLACED',
   'command attachSession': 'WRONG_SECRET',
   'command updateInstance': 'REPLACED',

@@ -1,10 +1,13 @@
-/** Tests 20 workers that share 1,000 keys, in virtual time (guarantees L6 and L7). */
+/** Tests 20 workers that share 1,000 keys, in virtual time (guarantees L6 to L8). */
 import { expect, inject, test } from 'vitest';
+import { sleep } from '../../../src/common/lib/time/timeout.js';
 import { DEFAULT_TUNING } from '../../../src/server/member/tuning-parameters.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/server/raft/raft.js';
 import { clientNetOf } from '../../sim/clients/net/client-net.js';
 import { createClientFaults } from '../../sim/clients/net/nemesis.js';
 import { GroupWorkers } from '../../sim/clients/sdk/group-workers.js';
+import { Machine } from '../../sim/clients/sdk/machine.js';
+import { runLocked } from '../../sim/clients/sdk/plain-clients.js';
 import { SimulatedCluster } from '../../sim/cluster.js';
 import { drawSwarm } from '../../sim/swarm.js';
 import { World } from '../../sim/world.js';
@@ -42,9 +45,9 @@ test('each key has one owner through a deploy, kills, pauses and a lost quorum',
   expect(cluster.problems).toEqual([]);
 });
 
-async function startSettled(count: number, build?: 'release') {
+async function startSettled(count: number, kind?: 'release' | 'plain') {
   const { cluster, fleet } = await setUp(0);
-  const workers = Array.from({ length: count }, () => fleet.start(0, build));
+  const workers = Array.from({ length: count }, () => fleet.start(0, kind));
   await waitUntilSettled(fleet, 'the start');
   await fleet.wait(500);
   const expectSafe = () => expect([...fleet.log.violations, ...cluster.problems]).toEqual([]);
@@ -112,7 +115,9 @@ test('a list that changes in one worker after the other stops few keys besides t
 });
 
 test.each(['kill', 'pause'])('a member that fails (%s) moves no key', async (fault) => {
-  const { cluster, fleet, expectSafe } = await startSettled(9);
+  const { cluster, fleet, expectSafe } = await startSettled(5, 'plain');
+  for (let i = 0; i < 5; i++) fleet.start(0);
+  await waitUntilSettled(fleet, 'the joins');
   const abortCount = fleet.log.abortCount;
   for (const member of cluster.members) {
     if (fault === 'pause') member.pause(OUTAGE_MS);
@@ -128,7 +133,7 @@ test.each(['kill', 'pause'])('a member that fails (%s) moves no key', async (fau
 test('a deploy from 0.2.0 and back spreads the keys evenly at every step', async () => {
   const { fleet, workers, expectSafe } = await startSettled(5, 'release');
   for (const [firstKey, build] of [
-    [NEXT_FIRST_KEY, 'current'],
+    [NEXT_FIRST_KEY, 'sdk'],
     [0, 'release'],
   ] as const)
     for (const worker of workers.splice(0)) {
@@ -152,7 +157,7 @@ test.each([1, 2, 3])(
     const random = world.stream('events');
     const pickList = () => random.pick([0, NEXT_FIRST_KEY]);
     const start = (firstKey: number) =>
-      fleet.start(firstKey, random.below(5) === 0 ? 'release' : 'current');
+      fleet.start(firstKey, random.pick(['sdk', 'sdk', 'sdk', 'plain', 'release'] as const));
     for (let i = 0; i < WORKER_COUNT; i++) start(0);
     const heal = createClientFaults(cluster, world.stream('network'))?.start();
     for (let step = 0; step < 60; step++) {
@@ -182,5 +187,50 @@ test.each([1, 2, 3])(
     await fleet.wait(OUTAGE_MS);
     await waitUntilSettled(fleet, 'the faults');
     expect([...fleet.log.violations, ...cluster.problems]).toEqual([]);
+  },
+);
+
+test.each([1, 2, 3])(
+  'a lock has one holder among clients with and without the SDK, on a faulty network (%i)',
+  async (offset) => {
+    const { world, cluster, fleet } = await setUp(offset);
+    const tokens: number[] = [];
+    const holders = new Set<Machine>();
+    const contend = async (machine: Machine, isPlain: boolean): Promise<void> => {
+      const work = async (held: { signal: AbortSignal; fencingToken: number }) => {
+        if (holders.size > 0) machine.reportViolation('holds the lock beside another client');
+        holders.add(machine);
+        held.signal.addEventListener('abort', () => holders.delete(machine));
+        tokens.push(held.fencingToken);
+        await sleep(machine.time, machine.random.pick([1, 100, 100, OUTAGE_MS]), held.signal);
+        holders.delete(machine);
+      };
+      for (;;)
+        if (isPlain) await runLocked(cluster, machine, '/locks/job', work);
+        else
+          await machine.client
+            .lock('/locks/job')
+            .run(work)
+            .catch(() => sleep(machine.time, 100));
+    };
+    for (let i = 0; i < 6; i++) {
+      const name = `c${i}`;
+      void contend(
+        new Machine({ cluster, name, random: world.stream(name), timeoutMs: 5_000 }),
+        i > 1,
+      );
+    }
+    const random = world.stream('events');
+    const heal = createClientFaults(cluster, world.stream('network'))?.start();
+    for (let step = 1; step <= 30; step++) {
+      if (step % 10 === 0) await fleet.loseQuorum();
+      else random.pick(cluster.members).pause(random.below(OUTAGE_MS));
+      await world.run(random.below(OUTAGE_MS));
+    }
+    heal?.();
+    const countBefore = tokens.length;
+    await world.run(10 * OUTAGE_MS);
+    expect([cluster.problems, tokens]).toEqual([[], tokens.toSorted((a, b) => a - b)]);
+    expect(Math.min(countBefore, tokens.length - countBefore)).toBeGreaterThan(8);
   },
 );

@@ -11,6 +11,7 @@ import {
   services,
 } from '../../../src/common/rpc/service-definitions.js';
 import { LocalClient } from '../../../src/protocols/api/local-client.js';
+import { openDuplexStream } from '../protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 import { register, setQuota } from '../state/driver.js';
 import type { IsolationCluster } from './cluster.js';
@@ -71,6 +72,12 @@ const MESSAGE_FIELDS: Readonly<Record<string, (target: Target) => object>> = {
   }),
   DeregisterRequest: () => ({ actor: 'ann' }),
   AttachRequest: () => ({ secret: Buffer.alloc(16) }),
+  HoldRequest: () => ({ lease: { secret: randomBytes(16), renewal: 1 } }),
+  ParticipateRequest: () => ({
+    lease: { secret: randomBytes(16), renewal: 1 },
+    keys: { offer: { keys: ['key'] } },
+  }),
+  StreamShareRequest: () => ({ request: { offer: { keys: ['key'] } } }),
   SetStateRequest: () => ({ state: 4 }),
   SetServiceRequest: () => ({ settings: { minimumHealthy: 9 } }),
   SetSplitRequest: () => ({ version: 'version=8', weight: 0 }),
@@ -128,7 +135,7 @@ export function listRpcs({ harness }: IsolationCluster, token: string): Operatio
     getRoot(service)
       .lookupService(service)
       .methodsArray.filter(({ name }) => methods[name]!.path !== services.Sessions.Stream.path)
-      .map(({ name, requestType, responseStream }) =>
+      .map(({ name, requestType, requestStream, responseStream }) =>
         defineOperation(
           `${service}.${name}`,
           (target) => [
@@ -144,7 +151,9 @@ export function listRpcs({ harness }: IsolationCluster, token: string): Operatio
           ],
           (message) => {
             if (!responseStream) return toResult(harness.call(methods[name]!, message, headers));
-            const stream = harness.openServerStream(methods[name]!, message, headers);
+            const stream = requestStream
+              ? openDuplexStream(harness.client, methods[name]!, message, headers)
+              : harness.openServerStream(methods[name]!, message, headers);
             onTestFinished(() => stream.cancel());
             return toResult(stream.next().then((first) => [first, stream.received]));
           },

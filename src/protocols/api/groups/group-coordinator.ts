@@ -8,14 +8,10 @@ import { MemoryAccount } from '../../../common/admission/client-memory.js';
 import { MultiMap } from '../../../common/lib/collections/multi-map.js';
 import type { Cancel } from '../../../common/lib/environment.js';
 import { runInSlices } from '../../../common/lib/time/time-slicing.js';
-import { LOCAL_MEMBER_IDENTITY } from '../../../common/model/access.js';
-import { NO_INDEX } from '../../../common/model/id-types.js';
-import { qualifyPath, toNamespaceName } from '../../../common/model/namespace.js';
-import { ROOT } from '../../../common/model/path.js';
-import type { Attachment, Delivery, Request } from '../../../server/member/member-api.js';
-import { attachIsolated, type CallContext } from '../fault-isolation.js';
-import { getRejection } from '../operation.js';
+import { qualifyPath } from '../../../common/model/namespace.js';
+import type { CallContext } from '../fault-isolation.js';
 import type { SharedTicker } from '../shared-ticker.js';
+import { SharedWatch } from '../shared-watch.js';
 import { GroupState } from './rules/group-state.js';
 import type { KeyList } from './rules/group-writes.js';
 import { GROUP_BYTES } from './rules/limits.js';
@@ -39,16 +35,6 @@ export interface LocalParticipant {
 /** Interval of retries, and the time without progress after which members may disagree. */
 export const GROUP_TICK_MS = 250;
 
-const WATCH_ID = 1;
-const SYNC_REQUEST: Request = {
-  type: 'read',
-  id: 2,
-  timeoutMs: 0,
-  query: { type: 'stat', path: ROOT },
-  consistency: 'session',
-  minRevision: NO_INDEX,
-};
-
 /** The coordinators of the groups that have a participant at this member. */
 export class GroupCoordinators {
   readonly #context: GroupContext;
@@ -63,7 +49,7 @@ export class GroupCoordinators {
     const key = qualifyPath(root, path);
     const coordinator = this.#byPath.getOrInsertComputed(key, () => {
       const onClose = (): void => void this.#byPath.delete(key);
-      return new GroupCoordinator(this.#context, toNamespaceName(root), path, onClose);
+      return new GroupCoordinator(this.#context, root, path, onClose);
     });
     coordinator.add(participant);
     return coordinator;
@@ -72,7 +58,7 @@ export class GroupCoordinators {
 
 export class GroupCoordinator {
   readonly #context: GroupContext;
-  readonly #namespace: string;
+  readonly #root: string;
   readonly #onClose: () => void;
   readonly #stopTicking: Cancel;
   readonly #account: MemoryAccount;
@@ -82,27 +68,23 @@ export class GroupCoordinator {
   #due = new Set<LocalParticipant>();
   /** The participants to update when the revision advances. */
   readonly #waiting = new Set<LocalParticipant>();
-  /** Undefined from a failure of the watch until the next tick. */
-  #attachment: Attachment | undefined;
+  /** After a failure, the participants keep their keys, and the next tick replaces it. */
+  #watch: SharedWatch;
   #group: GroupState;
-  #isLoaded = false;
-  /** The copy has every change up to this revision. */
-  #revision = 0;
-  /** The deliveries that wait while a plan is being computed. */
-  #deferred: (readonly Delivery[])[] | undefined;
+  #isPlanning = false;
   #isScheduled = false;
   /** The number of ticks since the group last changed. */
   #idleTicks = 0;
   #isStalled = false;
 
-  constructor(context: GroupContext, namespace: string, path: string, onClose: () => void) {
+  constructor(context: GroupContext, root: string, path: string, onClose: () => void) {
     this.#context = context;
-    this.#namespace = namespace;
+    this.#root = root;
     this.#onClose = onClose;
     this.#group = new GroupState(path);
     this.#account = new MemoryAccount(context.service.connections.memory);
     this.#stopTicking = context.ticker.add(GROUP_TICK_MS, () => this.#tick());
-    this.#watch();
+    this.#watch = this.#startWatch();
   }
 
   add(participant: LocalParticipant): void {
@@ -112,9 +94,9 @@ export class GroupCoordinator {
     this.sync();
   }
 
-  /** Advances the copy's revision to the member's, with a read that follows all earlier events. */
+  /** Advances the copy's revision to the member's. */
   sync(): void {
-    this.#context.deps.defer(() => this.#attachment?.submit([SYNC_REQUEST]));
+    this.#watch.sync();
   }
 
   /** The coordinator closes with its last participant. */
@@ -124,13 +106,13 @@ export class GroupCoordinator {
     if (this.#participants.size > 0) return;
     this.#stopTicking();
     this.#account.set(0);
-    this.#unwatch();
+    this.#watch.close();
     this.#onClose();
   }
 
-  /** Returns an equal list that a participant already has, so that they share its memory. */
-  findList(hash: string): KeyList | undefined {
-    return this.#participants.values().find(({ list }) => list?.hash === hash)?.list;
+  /** The distinct lists of the participants, who share the memory of equal ones. */
+  get lists(): KeyList[] {
+    return [...new Set([...this.#participants].flatMap(({ list }) => list ?? []))];
   }
 
   /** Updates a participant soon. The member's API must not be called from one of its callbacks. */
@@ -143,81 +125,49 @@ export class GroupCoordinator {
       this.#isScheduled = false;
       this.#run().catch((error) => {
         this.#context.onFault(error);
-        this.#unwatch();
+        this.#watch.close();
       });
     });
   }
 
-  #deliver(batch: readonly Delivery[]): void {
-    if (this.#deferred !== undefined) return void this.#deferred.push(batch);
-    for (const delivery of batch) if (this.#attachment !== undefined) this.#apply(delivery);
-  }
-
-  #watch(): void {
-    const options = { identities: [LOCAL_MEMBER_IDENTITY], namespace: this.#namespace };
-    const attachment = attachIsolated(
+  #startWatch(): SharedWatch {
+    const { path } = this.#group;
+    return new SharedWatch(
       this.#context,
-      { ...options, ordered: false },
+      { root: this.#root, path, scope: 'subtree' },
       {
-        deliver: (batch) => void (this.#attachment === attachment && this.#deliver(batch)),
-        unsentBytes: () => 0,
-        fail: () => this.#unwatch(),
+        reset: () => {
+          this.#group = new GroupState(path);
+        },
+        apply: (node, isDeleted) => {
+          this.#group.apply(node, isDeleted);
+          this.#idleTicks = 0;
+        },
+        onAdvanced: () => {
+          for (const participant of this.#waiting) this.#due.add(participant);
+          this.#waiting.clear();
+          this.schedule();
+        },
+        onFailed: () => {},
       },
     );
-    this.#attachment = attachment;
-    const { path } = this.#group;
-    this.#group = new GroupState(path);
-    const watch = { id: WATCH_ID, watch: WATCH_ID, timeoutMs: 0, path };
-    attachment.submit([{ type: 'watch', ...watch, scope: 'subtree', start: 'snapshot' }]);
-  }
-
-  /** The participants keep their keys, and the next tick loads the group again. */
-  #unwatch(): void {
-    const attachment = this.#attachment;
-    this.#attachment = undefined;
-    this.#isLoaded = false;
-    this.#context.deps.defer(() => attachment?.close('local'));
-  }
-
-  #apply(delivery: Delivery): void {
-    if (getRejection(delivery) !== undefined) return this.#unwatch();
-    if (delivery.type === 'snapshot') {
-      if (this.#isLoaded || delivery.restarted) this.#group = new GroupState(this.#group.path);
-      for (const node of delivery.nodes) this.#group.apply(node, false);
-      this.#isLoaded = delivery.complete;
-      this.#idleTicks = 0;
-      this.#advance(delivery.revision);
-    } else if (delivery.type === 'events') {
-      const { events, revision } = delivery.batch;
-      for (const event of events) this.#group.apply(event, event.type === 'deleted');
-      this.#idleTicks = 0;
-      this.#advance(revision);
-    } else if (delivery.type === 'queryResult') this.#advance(delivery.revision);
-  }
-
-  #advance(revision: number): void {
-    this.#revision = Math.max(this.#revision, revision);
-    for (const participant of this.#waiting) this.#due.add(participant);
-    this.#waiting.clear();
-    this.schedule();
   }
 
   async #run(): Promise<void> {
-    if (!this.#isLoaded || this.#deferred !== undefined) return;
+    if (!this.#watch.isLoaded || this.#isPlanning) return;
     if (!this.#group.isPlanStale && !this.#isStalled) return this.#updateParticipants();
     const preferred = this.#isStalled ? new Set(this.#participantsById.keys()) : undefined;
-    const deferred: (readonly Delivery[])[] = [];
+    const resume = this.#watch.pause();
     this.#isStalled = false;
-    this.#deferred = deferred;
+    this.#isPlanning = true;
     try {
       await runInSlices(this.#group.replan(preferred), this.#context.deps);
     } finally {
-      this.#deferred = undefined;
+      this.#isPlanning = false;
     }
-    if (!this.#isLoaded) return;
     this.#due = new Set(this.#participants);
     this.#updateParticipants();
-    for (const batch of deferred) this.#deliver(batch);
+    resume();
   }
 
   #updateParticipants(): void {
@@ -230,7 +180,7 @@ export class GroupCoordinator {
         due.add(participant);
       }
     for (const participant of due)
-      if (participant.update(this.#group, this.#revision)) this.#waiting.add(participant);
+      if (participant.update(this.#group, this.#watch.revision)) this.#waiting.add(participant);
   }
 
   /**
@@ -239,7 +189,7 @@ export class GroupCoordinator {
    * member plans again and gives the keys without an owner to its own participants first.
    */
   #tick(): void {
-    if (this.#attachment === undefined && this.#deferred === undefined) this.#watch();
+    if (this.#watch.isClosed && !this.#isPlanning) this.#watch = this.#startWatch();
     if (++this.#idleTicks === 2 && this.#group.moves.size > 0) this.#isStalled = true;
     const nowMs = this.#context.deps.nowMs();
     for (const participant of this.#participants) participant.tick(nowMs);
@@ -251,8 +201,7 @@ export class GroupCoordinator {
   /** The whole copy is charged to the client of the oldest participant. */
   #chargeMemory(): void {
     let bytes = this.#group.bytes + this.#participants.size * GROUP_BYTES.participant;
-    for (const list of new Set(this.#participants.values().map(({ list }) => list)))
-      bytes += (list?.names.size ?? 0) * GROUP_BYTES.entry;
+    for (const { keys, text } of this.lists) bytes += keys.length * GROUP_BYTES.entry + 3 * text.length;
     this.#account.set(bytes, this.#participants.values().next().value?.quotaKey);
   }
 }

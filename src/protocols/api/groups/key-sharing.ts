@@ -228,14 +228,18 @@ export class KeySharing implements LocalParticipant {
 
   #toList(keys: readonly string[]): KeyList | undefined {
     if (keys.length === 0) return undefined;
+    const { lists } = this.#coordinator;
+    // Hundreds of workers may send the same list at once, and comparing is far cheaper than sorting.
+    const same = lists.find((list) => list.keys.length === keys.length && list.keys.every((key, i) => key === keys[i]));
+    if (same !== undefined) return same;
     const keysByName = indexKeys(keys);
     const text = formatKeyList(keysByName.keys());
     const hash = createHash('sha256').update(text).digest('hex').slice(0, 32);
-    const known = this.#coordinator.findList(hash);
+    const known = lists.find((list) => list.hash === hash);
     if (known !== undefined) return known;
     const error = checkMemory(this.#context, this.quotaKey);
     if (error !== undefined) throw error;
-    return { names: new Set(keysByName.keys()), text, hash };
+    return { keys: [...keysByName.values()], names: new Set(keysByName.keys()), text, hash };
   }
 
   #write(command: CommandBody, revision: number): void {

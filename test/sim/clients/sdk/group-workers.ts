@@ -1,4 +1,4 @@
-/** The workers of a group, each with the production SDK on a simulated machine. */
+/** The workers of a group on simulated machines: with the SDK, as of 0.2.0, or without the SDK. */
 import type { Group, OwnedKey } from '../../../../src/client/index.js';
 import { sleep } from '../../../../src/common/lib/time/timeout.js';
 import { asSessionId } from '../../../../src/common/model/id-types.js';
@@ -12,6 +12,7 @@ import {
 } from '../../../support/client/group-scenario.js';
 import type { SimCluster } from '../../interfaces.js';
 import { Machine } from './machine.js';
+import { PlainWorker } from './plain-clients.js';
 import { ReleasedWorker } from './released-worker.js';
 
 const listKeys = (firstKey: number) => Array.from({ length: KEY_COUNT }, (_, i) => firstKey + i);
@@ -24,6 +25,7 @@ export class GroupWorkers implements WorkerFleet {
   readonly hanging = new Set<number>();
   readonly #cluster: SimCluster;
   readonly #groups = new Map<string, Group>();
+  readonly #plainWorkers = new Map<string, PlainWorker>();
   readonly #releasedWorkers = new Map<string, ReleasedWorker>();
   readonly #machines = new Map<string, Machine>();
   /** The sessions in which a function has started, and which the members still have. */
@@ -34,14 +36,18 @@ export class GroupWorkers implements WorkerFleet {
     this.#cluster = cluster;
   }
 
-  start(firstKey: number, build: 'current' | 'release' = 'current'): string {
+  start(firstKey: number, kind: 'sdk' | 'release' | 'plain' = 'sdk'): string {
     const name = `w${this.#machines.size}`;
     const random = this.#cluster.world.stream(name);
     const machine = new Machine({ cluster: this.#cluster, name, random, timeoutMs: 5_000 });
     this.#machines.set(name, machine);
     this.log.workers.set(name, firstKey);
-    if (build === 'release') void this.#runReleased(machine, listKeys(firstKey));
-    else {
+    if (kind === 'release') void this.#runReleased(machine, listKeys(firstKey));
+    else if (kind === 'plain') {
+      const options = { path: GROUP_PATH, keys: listKeys(firstKey) };
+      const work = (owned: OwnedKey<number>) => this.#work(machine, owned);
+      this.#plainWorkers.set(name, new PlainWorker(this.#cluster, machine, options, work));
+    } else {
       const group = machine.client.group(GROUP_PATH);
       this.#groups.set(name, group);
       group
@@ -51,9 +57,9 @@ export class GroupWorkers implements WorkerFleet {
     return name;
   }
 
-  /** Changes the list of a worker of the current build in place. */
+  /** Changes a worker's list in place, unless it is of 0.2.0. */
   setKeys(worker: string, firstKey: number): void {
-    const group = this.#groups.get(worker);
+    const group = this.#groups.get(worker) ?? this.#plainWorkers.get(worker);
     if (group === undefined) return;
     this.log.workers.set(worker, firstKey);
     this.#machines.get(worker)!.process.run(() => group.setKeys(listKeys(firstKey)));
@@ -67,9 +73,9 @@ export class GroupWorkers implements WorkerFleet {
       this.log.frozen.add(worker);
       return machine.die(how === 'crash' ? 'exit' : machine.random.pick(['exit', 'vanish']));
     }
-    if (this.#groups.has(worker))
-      machine.process.run(() => void machine.client.close().then(() => machine.die('exit')));
-    else this.#releasedWorkers.get(worker)!.leave();
+    const leave = () => this.#plainWorkers.get(worker)?.leave() ?? machine.client.close();
+    if (this.#releasedWorkers.has(worker)) this.#releasedWorkers.get(worker)!.leave();
+    else machine.process.run(() => void leave().then(() => machine.die('exit')));
     while (!machine.isDead) await this.wait(10);
   }
 
@@ -107,7 +113,11 @@ export class GroupWorkers implements WorkerFleet {
   /** Runs until its signal aborts, and then needs some time to finish. */
   async #work(machine: Machine, owned: OwnedKey<number>): Promise<void> {
     const { key, stopped, fencingToken } = owned;
-    const session = machine.client.describe().sessions.at(-1)!.id;
+    const node = this.#plainWorkers.get(machine.name)?.node;
+    const session =
+      node === undefined
+        ? machine.client.describe().sessions.at(-1)!.id
+        : machine.nodeAt(node)!.stat.owner;
     const record = (type: OwnershipEvent['type']): void =>
       this.log.record(machine.name, {
         type,
@@ -118,7 +128,7 @@ export class GroupWorkers implements WorkerFleet {
       });
     this.#sessions.add(session);
     record('start');
-    // A worker of 0.2.0 would exit.
+    // Only the current SDK calls a function again.
     const throws = this.throwing.has(key) && this.#groups.has(machine.name);
     await (throws ? sleep(machine.time, 50, owned.signal) : stopped);
     record('abort');

@@ -31,6 +31,8 @@ export class ServerCall extends EventEmitter {
   readonly #deps: ServerCallDeps;
   #isFinished = false;
   #isClosed = false;
+  #unflushedCount = 0;
+  #beforeWrite: ((messageBytes: number) => void) | undefined;
   #isMessageAllowed = (): boolean => true;
   /** The input that has arrived since `pause`. */
   #deferredInput: (() => void)[] | undefined;
@@ -112,9 +114,23 @@ export class ServerCall extends EventEmitter {
     else this.onRequest();
   }
 
-  write(message: Buffer, onFlushed: () => void): boolean {
+  setWriteListener(listener: (messageBytes: number) => void): void {
+    this.#beforeWrite = listener;
+  }
+
+  get hasUnsentData(): boolean {
+    return this.#unflushedCount > 0;
+  }
+
+  write(message: Buffer, onFlushed?: () => void): boolean {
     if (this.isOver || !this.#isMessageAllowed()) return false;
-    this.#deps.write(this.#deps.method.responseSerialize(message), onFlushed);
+    const bytes = this.#deps.method.responseSerialize(message);
+    this.#beforeWrite?.(bytes.length);
+    this.#unflushedCount++;
+    this.#deps.write(bytes, () => {
+      this.#unflushedCount--;
+      onFlushed?.();
+    });
     return true;
   }
 

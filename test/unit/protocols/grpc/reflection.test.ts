@@ -52,6 +52,7 @@ it('gRPC reflection lists all services', () => {
     'rollcall.v1.Access',
     'rollcall.v1.Catalog',
     'rollcall.v1.Cluster',
+    'rollcall.v1.Coordination',
     'rollcall.v1.Sessions',
     'rollcall.v1.Tree',
   ]);

@@ -14,6 +14,8 @@ import { KEY_PATHS_PER_WRITE_BYTES_MAX, KEYS_PER_WRITE_MAX } from './limits.js';
 
 /** A validated list of keys. */
 export interface KeyList {
+  /** The keys as a client has sent them. */
+  readonly keys: readonly string[];
   readonly names: ReadonlySet<string>;
   /** The content of the list's node, and its name. */
   readonly text: string;
