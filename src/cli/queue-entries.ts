@@ -2,6 +2,12 @@
  * Derives the holders and waiters of locks, semaphores and elections, and the participants of
  * groups, from the nodes that the SDK's recipes create. Pure.
  */
+import {
+  KEYS_NAME,
+  type KeyProblems,
+  PROBLEMS_NAME,
+  parseKeyProblems,
+} from '../common/model/group-nodes.js';
 import { compareNodesByCreation, type TreeNode } from '../common/model/node.js';
 import { childPath, comparePaths, lastPathSegment, parentPath } from '../common/model/path.js';
 import { countHolders, parseQueueRole, type QueueKind } from '../common/model/wait-queue.js';
@@ -16,6 +22,13 @@ export interface QueueEntry {
   readonly limit: number | undefined;
   /** The number of keys that the participant owns. Set only for a group. */
   readonly keyCount: number | undefined;
+  /** Set only for a participant that has stuck or failing keys. */
+  readonly problems?: KeyProblems | undefined;
+}
+
+interface GroupNodes {
+  readonly keysByOwner: ReadonlyMap<string, readonly TreeNode[]>;
+  readonly problemsByOwner: ReadonlyMap<string, KeyProblems>;
 }
 
 export const readText = ({ data }: TreeNode): string => new TextDecoder().decode(data);
@@ -26,10 +39,19 @@ export function listQueueEntries(ephemeralNodes: readonly TreeNode[]): QueueEntr
   const entries = [...childrenByPath]
     .sort(([a], [b]) => comparePaths(a, b))
     .flatMap(([path, children]) => {
-      const keysByOwner = Map.groupBy(childrenByPath.get(childPath(path, 'keys')) ?? [], readText);
+      const list = (name: string) => childrenByPath.get(childPath(path, name)) ?? [];
+      const group = {
+        keysByOwner: Map.groupBy(list(KEYS_NAME), readText),
+        problemsByOwner: new Map(
+          list(PROBLEMS_NAME).map((node) => [
+            lastPathSegment(node.path),
+            parseKeyProblems(readText(node)),
+          ]),
+        ),
+      };
       const queue = children.toSorted(compareNodesByCreation);
       const holderCount = countHolders(queue.map((node) => node.path));
-      return queue.flatMap((node, i) => toEntry(node, i < holderCount, keysByOwner) ?? []);
+      return queue.flatMap((node, i) => toEntry(node, i < holderCount, group) ?? []);
     });
   const groups = new Set(entries.filter(({ kind }) => kind === 'group').map(({ path }) => path));
   return entries.filter(({ path }) => !isPartOfGroup(path, groups));
@@ -38,22 +60,24 @@ export function listQueueEntries(ephemeralNodes: readonly TreeNode[]): QueueEntr
 function toEntry(
   node: TreeNode,
   isHolder: boolean,
-  keysByOwner: ReadonlyMap<string, readonly TreeNode[]>,
+  { keysByOwner, problemsByOwner }: GroupNodes,
 ): QueueEntry | undefined {
   const name = lastPathSegment(node.path);
   const role = parseQueueRole(name);
   if (role === undefined) return undefined;
   const { kind, limit } = role;
   const entry = { path: parentPath(node.path)!, kind, node, limit: undefined, keyCount: undefined };
-  if (kind === 'group')
-    return { ...entry, state: 'joined', keyCount: keysByOwner.get(name)?.length ?? 0 };
+  if (kind === 'group') {
+    const keyCount = keysByOwner.get(name)?.length ?? 0;
+    return { ...entry, state: 'joined', keyCount, problems: problemsByOwner.get(name) };
+  }
   if (kind === 'election') return { ...entry, state: isHolder ? 'leading' : 'waiting' };
   const state = isHolder ? 'holding' : 'waiting';
   return { ...entry, state, limit: kind === 'semaphore' ? limit : undefined };
 }
 
-/** The nodes in GROUP/keys and GROUP/shares/HASH can have the names of entries. */
+/** The nodes in GROUP/keys, GROUP/problems and GROUP/shares/HASH can have the names of entries. */
 function isPartOfGroup(path: string, groups: ReadonlySet<string>): boolean {
-  const groupPath = /^(.*)\/(?:keys|shares\/[^/]+)$/.exec(path)?.[1];
+  const groupPath = /^(.*)\/(?:keys|problems|shares\/[^/]+)$/.exec(path)?.[1];
   return groupPath !== undefined && groups.has(groupPath);
 }

@@ -21,11 +21,15 @@ import { listQueueEntries, type QueueEntry, readText } from '../queue-entries.js
 
 const DEFAULT_PATHS = ['/locks', '/elections', '/groups'];
 
+/** The table names this many stuck or failing keys of a participant. JSON has all recorded ones. */
+const NAMED_KEYS_MAX = 3;
+
 const HELP = `
 AGE is the time since the client asked for the lock or joined, so a holder's includes its wait.
 HOST comes from the client's label, which ends in "on HOST" unless the program has set its own.
 Without the permission "operate /", a client that has set a value has no HOST or CLIENT.
 A client that has died keeps its place until its session expires.
+A key is STUCK if its function has not returned 10 s after it had to stop, and FAILING while it throws.
 A last run is interrupted by a crash, a shutdown or a lost lock.
 Locks that Consul's, Curator's or kazoo's clients hold are not listed.`;
 
@@ -154,6 +158,18 @@ function describeResult({ run }: Row): string {
   return run.error === undefined ? duration : `${run.error} ${duration}`;
 }
 
+function describeKeys(keys: readonly string[]): string {
+  const more = keys.length > NAMED_KEYS_MAX ? ` and ${keys.length - NAMED_KEYS_MAX} more` : '';
+  return keys.slice(0, NAMED_KEYS_MAX).join(', ') + more;
+}
+
+/** Keys that fail together mostly have one cause, so the table has only the first error. */
+function describeFailures({ problems }: Row): string {
+  const failing = problems?.failing ?? [];
+  if (failing.length === 0) return '';
+  return `${describeKeys(failing.map(({ key }) => key))}: ${failing[0]!.error}`;
+}
+
 function getStateColor({ state }: Row): 'red' | 'yellow' | 'green' {
   if (state === 'failed' || state === 'interrupted') return 'red';
   return state === 'waiting' ? 'yellow' : 'green';
@@ -163,6 +179,8 @@ function listColumns(rows: readonly Row[], now: number): Column<Row>[] {
   const formatValue = ({ value, client }: Row) => (value === client ? '' : (value ?? ''));
   const optionalColumns: Column<Row>[] = [
     { title: 'KEYS', value: ({ keyCount }) => `${keyCount ?? ''}`, align: 'right' },
+    { title: 'STUCK', value: ({ problems }) => describeKeys(problems?.stuck ?? []), isText: true },
+    { title: 'FAILING', value: describeFailures, isText: true },
     { title: 'VALUE', value: formatValue, isText: true },
     { title: 'ENDED', value: describeResult, isText: true },
   ];
@@ -195,6 +213,8 @@ function toJsonRow(row: Row) {
     value: value ?? null,
     limit: limit ?? null,
     keys: keyCount ?? null,
+    stuckKeys: row.problems?.stuck ?? [],
+    failingKeys: row.problems?.failing ?? [],
     ended: run?.endedAt === undefined ? null : toIsoTime(run.endedAt),
     error: run?.error ?? null,
   };

@@ -15,6 +15,7 @@ import { toTransientLog } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import { KEY_RESTART_BACKOFF, WARNED_KEYS_MAX } from '../limits.js';
 import type { GroupKey, OwnedKey } from '../types.js';
+import { checkBeforeRead } from './checked-signal.js';
 import type { Holder } from './holders.js';
 import type { RecipeDeps } from './shared-session.js';
 
@@ -22,6 +23,8 @@ import type { RecipeDeps } from './shared-session.js';
 export interface KeyRun extends Holder {
   readonly key: GroupKey;
   readonly fencingToken: number;
+  /** Aborts the run if its session has expired by the clock. */
+  readonly checkSession: () => unknown;
   /** Resolves when the run has been aborted and its function has returned. */
   readonly ended: Promise<void>;
 }
@@ -61,14 +64,14 @@ export class KeyRunner {
     return failures.map(([{ key }, error]) => ({ key: String(key), error })).toArray();
   }
 
-  start(key: GroupKey, fencingToken: number): KeyRun {
+  start(key: GroupKey, fencingToken: number, checkSession: () => unknown): KeyRun {
     const stop = new AbortController();
     const { promise: ended, resolve: onEnded } = Promise.withResolvers<void>();
     const abort = (reason: Error): void => {
       if (!stop.signal.aborted) this.#watchStop(run);
       stop.abort(reason);
     };
-    const run: KeyRun = { key, fencingToken, abort, ended };
+    const run: KeyRun = { key, fencingToken, checkSession, abort, ended };
     const text = String(key);
     const previous = this.#busy.get(text);
     const busy = previous === undefined ? ended : previous.then(() => ended);
@@ -82,8 +85,12 @@ export class KeyRunner {
   async #supervise(run: KeyRun, stopSignal: AbortSignal, previous?: Promise<void>): Promise<void> {
     const { time, random } = this.#deps;
     const stopped = whenAborted(stopSignal);
-    if (previous !== undefined) await Promise.race([previous, stopped]);
-    for (let failureCount = 0; !stopSignal.aborted; failureCount++) {
+    // This also lets the caller of `start` store the run, so that it can abort the first call.
+    await (previous && Promise.race([previous, stopped]));
+    for (let failureCount = 0; ; failureCount++) {
+      // After a pause of the process, this may run before the timer that ends the session.
+      run.checkSession();
+      if (stopSignal.aborted) break;
       const cancelRecovery = this.#failures.has(run)
         ? time.after(KEY_RESTART_BACKOFF.maxMs, () => this.#setFailure(run, undefined))
         : undefined;
@@ -109,6 +116,7 @@ export class KeyRunner {
     const { key, fencingToken } = run;
     // Each call has its own signal, which ends whatever a failed one has left running.
     const { signal, end } = new EndSignal();
+    checkBeforeRead(signal, run.checkSession);
     const onStop = (): void => end(stopSignal.reason);
     stopSignal.addEventListener('abort', onStop);
     const owned = { key, fencingToken, signal, stopped: whenAborted(signal) };

@@ -160,16 +160,14 @@ export class KeySharer implements ShareListener {
   }
 
   #startKey(order: wire.KeyToken): void {
-    const { keys, runner } = this.#options;
+    const { keys, runner, node } = this.#options;
     const isKnown = this.#grants.has(toGrantId(order));
     const grant = this.#getGrant(order);
     const key = keys.value.get(order.key);
     if (grant.run !== undefined) return;
     if (isKnown || key === undefined || this.#stopReason !== undefined) return this.#confirm(grant);
     this.#runCount++;
-    grant.run = runner.start(key, order.fencingToken);
-    // The function may have ended the sharing before its first await.
-    if (this.#stopReason !== undefined) grant.run.abort(this.#stopReason);
+    grant.run = runner.start(key, order.fencingToken, () => node.session.state);
     void grant.run.ended.then(() => {
       this.#runCount--;
       grant.run = undefined;

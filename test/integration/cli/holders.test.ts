@@ -3,9 +3,10 @@ import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client, OwnedKey } from '../../../src/client/index.js';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { connect } from '../../support/client/connect.js';
-import { Harness } from '../../support/protocols/grpc/harness.js';
+import { Harness, openDuplexStream } from '../../support/protocols/grpc/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 let harness: Harness;
@@ -111,4 +112,36 @@ test("with a service's token, `holders` shows its own paths, and says how to nam
     { kind: 'lock', host: 'host-b' },
     { kind: 'lock', host: hostname() },
   ]);
+});
+
+test('`holders` names the keys that do not stop, and those that fail', async () => {
+  const keys = ['a', 'b', 'c', 'd', 'poison'];
+  const first = {
+    path: '/stuck',
+    lease: { secret: Buffer.alloc(16), renewal: 1, timeoutMs: 60_000 },
+    keys: { offer: { keys } },
+  };
+  const headers = { authorization: `Bearer ${tokens.operator}` };
+  const stream = openDuplexStream(
+    harness.client,
+    services.Coordination.Participate,
+    first,
+    headers,
+  );
+  onTestFinished(() => stream.cancel());
+  await stream.next((response) => response.keys?.start.length === keys.length);
+  const failing = { keys: [{ key: 'poison', error: 'a bad record' }] };
+  stream.send({ keys: { offer: { keys: ['poison'] }, failing } });
+  await stream.next((response) => response.keys?.stop.length === 4);
+  const readStuck = async () =>
+    (await readRows(tokens.operator, '/stuck'))[0]!.stuckKeys as string[];
+  await harness.time.advance(10_000);
+  await harness.advanceUntil(async () => (await readStuck()).length > 0);
+  expect(await readRows(tokens.operator, '/stuck')).toMatchObject([
+    { keys: 5, failingKeys: failing.keys },
+  ]);
+  expect((await readStuck()).sort()).toEqual(['a', 'b', 'c', 'd']);
+  expect(await run(tokens.operator, 'holders /stuck')).toMatch(
+    /STUCK +FAILING.*\n.* \w, \w, \w and 1 more +poison: a bad record/,
+  );
 });

@@ -278,11 +278,25 @@ test('a group and an election observer use the root of their client', async () =
   await admin.create('/apart');
   await using client = cluster.connect({ root: '/apart' });
   const group = client.group('/workers');
-  await group.join({ value: 'a' });
+  const me = await group.join({ value: 'a' });
+  await new Promise((onStarted) => void me.share(['key'], onStarted));
   await client.election('/election').campaign('b');
   const leaders = client.election('/election').observe()[Symbol.asyncIterator]();
   expect([getValues(group), String((await leaders.next()).value?.value)]).toEqual([['a'], 'b']);
-  expect((await admin.list('/apart/workers')).nodes).toHaveLength(1);
+  expect((await admin.list('/apart/workers/keys')).nodes).toHaveLength(1);
+});
+
+test('groups with one path in two namespaces each give out the same key', async () => {
+  const { path } = setUp();
+  await admin.admin.createNamespace('other');
+  const owners = new Set<string>();
+  for (const namespace of ['default', 'other']) {
+    const client = cluster.connect({ namespace });
+    onTestFinished(() => client.close());
+    void client.group(path).share(['key'], () => owners.add(namespace));
+  }
+  await until(() => owners.size === 2, 'both run the key');
+  expect((await admin.list(`${path}/keys`)).nodes).toHaveLength(1);
 });
 
 test('invalid keys are rejected before anything is shared', async () => {
