@@ -311,6 +311,9 @@ export async function acquire(
     if (interruptController.signal.aborted)
       throw new Exit(EXIT.interrupted, '', '', interruptController.signal.reason);
     if (noQuorumController.signal.aborted) throw noQuorumController.signal.reason;
+    // The SDK reports a try-lock without a response as UNAVAILABLE, but a timeout has its own exit code.
+    const isUnanswered = flags.nonblock && isRollcallError(error, 'UNAVAILABLE');
+    if (isUnanswered && isRollcallError(error.cause, 'TIMEOUT')) throw error.cause;
     if (!isRollcallError(error, 'TIMEOUT')) throw error;
     if (error.reason === 'LOCK_HELD') throw lockHeldError({ path, flags });
     // Report a lock conflict only if the lock is known to be held, because a false conflict could

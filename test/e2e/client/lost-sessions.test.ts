@@ -42,7 +42,7 @@ test('LOST sessions are closed when the quorum returns, but not under a running 
   await until(() => tokens.length === 2 && 'worker' in causes, 'a leader and no worker');
   expect(await listWaiters(observer, '/slow')).toHaveLength(1);
   slowStep.abort();
-  await slowRun;
+  await expect(slowRun).rejects.toMatchObject({ reason: 'LOCK_LOST' });
   await until(() => 'slow' in causes, 'the slow lock is free');
   expect(causes).toEqual({ worker: 'close', election: 'close', slow: 'close' });
 });
