@@ -126,9 +126,10 @@ export class Model {
   ): Evaluation {
     switch (body.kind) {
       case 'create':
-      case 'set':
       case 'delete':
         return nodes.applyOperation(body, context);
+      case 'set':
+        return nodes.put(body, context);
       case 'transact':
         return nodes.transact(body, context);
       case 'deleteTree':

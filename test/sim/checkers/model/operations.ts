@@ -143,6 +143,19 @@ export function transact(
   return { outcome: { type: 'transacted', results }, context: scratch };
 }
 
+/** Applies a set outside a transaction, which may create its node and the missing ancestors. */
+export function put(body: SetData, context: ModelApplyContext) {
+  if (body.createAs === undefined || context.get(body.path) !== undefined)
+    return set(body, context);
+  const plain = { kind: 'create', sequential: false, ttlMs: 0, acl: [] } as const;
+  const operations = [{ ...plain, path: body.path, data: body.data, nodeKind: body.createAs }];
+  for (let path = parentPath(body.path); context.get(path) === undefined; path = parentPath(path))
+    operations.unshift({ ...plain, path, data: new Uint8Array(), nodeKind: 'persistent' });
+  const result = transact({ kind: 'transact', guards: [], operations }, context);
+  if (result.outcome.type === 'refused') return rejection(result.outcome.code);
+  return { ...result, outcome: { type: 'set', stat: result.outcome.results.at(-1).stat } };
+}
+
 function isGuardSatisfied(guard: Guard, node: TreeNode | undefined): boolean {
   const { path: _, exists, data, ...expectedStat } = guard;
   if (exists !== undefined && exists !== (node !== undefined)) return false;
