@@ -201,7 +201,8 @@ export class GroupCoordinator {
   /** The whole copy is charged to the client of the oldest participant. */
   #chargeMemory(): void {
     let bytes = this.#group.bytes + this.#participants.size * GROUP_BYTES.participant;
-    for (const { keys, text } of this.lists) bytes += keys.length * GROUP_BYTES.entry + 3 * text.length;
+    for (const { keys, text } of this.lists)
+      bytes += keys.length * GROUP_BYTES.entry + 3 * text.length;
     this.#account.set(bytes, this.#participants.values().next().value?.quotaKey);
   }
 }

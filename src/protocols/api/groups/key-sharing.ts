@@ -230,7 +230,9 @@ export class KeySharing implements LocalParticipant {
     if (keys.length === 0) return undefined;
     const { lists } = this.#coordinator;
     // Hundreds of workers may send the same list at once, and comparing is far cheaper than sorting.
-    const same = lists.find((list) => list.keys.length === keys.length && list.keys.every((key, i) => key === keys[i]));
+    const same = lists.find(
+      (list) => list.keys.length === keys.length && list.keys.every((key, i) => key === keys[i]),
+    );
     if (same !== undefined) return same;
     const keysByName = indexKeys(keys);
     const text = formatKeyList(keysByName.keys());
