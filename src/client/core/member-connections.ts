@@ -11,7 +11,7 @@
  * back off as the wait grows.
  */
 
-import type { MemberInfo } from '../../common/gen/index.js';
+import type { MemberInfo, StatusResponse } from '../../common/gen/index.js';
 import { type Backoff, backoffDelayMs, equalJitterDelayMs } from '../../common/lib/backoff.js';
 import type { Random, Time } from '../../common/lib/environment.js';
 import { messageWithoutCode, type RollcallError } from '../../common/model/errors.js';
@@ -530,9 +530,14 @@ export class MemberConnections {
     const { channel } = candidate;
     if (this.#probedChannel === channel) return;
     this.#probedChannel = channel;
-    const status = await channel
-      .callUnary(services.Cluster.Status, {}, { timeoutMs: STATUS_TIMEOUT_MS })
-      .catch(() => undefined);
+    // One endpoint may lead to the same member again. Its sessions would gain nothing by moving,
+    // and could expire while their attach waits in the log behind a large entry.
+    const isSameEndpoint = channel.endpoint === active.channel.endpoint;
+    const [status, activeStatus] = await Promise.all([
+      fetchStatus(channel),
+      isSameEndpoint ? fetchStatus(active.channel) : undefined,
+    ]);
+    const isSameMember = !!activeStatus?.memberId && activeStatus.memberId === status?.memberId;
     if (this.#probedChannel === channel) this.#probedChannel = undefined;
     if (candidate !== this.#candidate) return;
     const { endpoint, clusterEpoch } = channel;
@@ -542,7 +547,7 @@ export class MemberConnections {
     if (reason === undefined) this.#advance();
     else if (!this.cluster.observeEpoch(endpoint, clusterEpoch, nowMs))
       this.#rejectCandidate(foreignClusterError(endpoint));
-    else if (status?.hasQuorum && status.disk === 'ok' && !status.corrupt)
+    else if (!isSameMember && status?.hasQuorum && status.disk === 'ok' && !status.corrupt)
       this.#failOver(active, reason);
     else this.#rejectCandidate(connectionLostError(endpoint, 'cannot serve either'));
   }
@@ -681,6 +686,12 @@ export class MemberConnections {
     }
     endpoints.updateDiscovered(addresses);
   }
+}
+
+function fetchStatus(channel: Channel): Promise<StatusResponse | undefined> {
+  return channel
+    .callUnary(services.Cluster.Status, {}, { timeoutMs: STATUS_TIMEOUT_MS })
+    .catch(() => undefined);
 }
 
 function isInAcceptQueue({ channel, isConnected }: MemberLink): boolean {

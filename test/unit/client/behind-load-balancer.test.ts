@@ -1,5 +1,6 @@
 /** Tests a client that reaches its members through a load balancer, but not at their own addresses. */
 import { expect, test } from 'vitest';
+import { services } from '../../../src/common/rpc/service-definitions.js';
 import { setUp } from '../../support/client/connection-setup.js';
 import { FakeMember } from '../../support/client/fake-cluster.js';
 
@@ -82,3 +83,15 @@ test.each([
     await write;
   },
 );
+
+test('it keeps its connection if the load balancer leads to the same member, which has just recovered', async () => {
+  const { time, first, route } = await connectThroughLoadBalancer();
+  const status = { memberId: 'first', hasQuorum: true, disk: 'ok', corrupt: false };
+  first.unaryHandlers.set(services.Cluster.Status.path, () => status);
+  route.push(...Array(10).fill(first));
+  const [stream] = first.streams;
+  stream.deliver([{ stale: { ageMs: 2_000 } }]);
+  await time.advance(3_000);
+  expect(first.unaryCalls).toContain(services.Cluster.Status.path);
+  expect(first.streams.has(stream)).toBe(true);
+});
