@@ -327,17 +327,20 @@ export class Connection {
   #takeTouch(nowMs: number): number {
     const { sessionManager } = this;
     const touch = sessionManager.takeTouch(nowMs, this.#outbox.inFlightCount > 0);
-    const { id, timeoutMs } = sessionManager;
+    const { secret, timeoutMs } = sessionManager;
     if (touch > 0 && this.#outbox.hasTransferredWithin(timeoutMs, nowMs))
-      this.#stream.sendTouchSeparately({ session: id!, touch }, timeoutMs);
+      void this.#stream.sendTouchSeparately({ secret, touch }, timeoutMs);
     return touch;
   }
 
   #onSlowTransfer(): void {
     const nowMs = this.#time.nowMs();
     this.#outbox.recordSlowTransfer(nowMs);
+    if (this.#stream.canSend) return;
+    // Only the end of the stream keeps the rest of a message from the member (guarantee C8).
+    if (this.#outbox.isLastWriteAbandoned) return this.#restart(0);
     // Under backpressure, no flush sends a heartbeat.
-    const touch = this.#stream.canSend ? 0 : this.#takeTouch(nowMs);
+    const touch = this.#takeTouch(nowMs);
     if (touch > 0) this.#stream.send({ operations: [], touch });
   }
 

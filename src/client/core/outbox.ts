@@ -48,6 +48,7 @@ export class Outbox {
   #cursor = 0;
   #lastOrder = 0;
   #lastId = 0;
+  #lastSentId = 0;
   #nextSeq = 1;
   /** The client has received the results of all writes with a lower sequence number. */
   ackedSeq = 1;
@@ -309,6 +310,13 @@ export class Outbox {
       if (!this.#extendDeadline(operation, nowMs)) this.giveUp(operation, createError(operation));
   }
 
+  /** True if the latest operation that was sent is a large write whose caller has given up. */
+  get isLastWriteAbandoned(): boolean {
+    const operation = this.#inFlight.get(this.#lastSentId);
+    if (operation === undefined || operation.isAwaited || operation.message.skip) return false;
+    return (operation.isWrite || operation.isSessionlessWrite) && operation.bytes > FRAME_BYTES_MAX;
+  }
+
   recordSlowTransfer(nowMs: number): void {
     this.#transferAtMs = nowMs;
   }
@@ -496,6 +504,7 @@ export class Outbox {
     if (operation.isWrite && !operation.isAwaited) operation.convertToSkip();
     const { message } = operation;
     message.id = ++this.#lastId;
+    this.#lastSentId = message.id;
     this.#extendDeadline(operation, nowMs);
     if (operation.isAwaited && (operation.isWrite || operation.isSessionlessWrite)) {
       message.proposalTimeoutMs = Math.max(1, Math.floor(operation.dueMs - nowMs));

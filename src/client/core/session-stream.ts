@@ -9,6 +9,7 @@ import type { RollcallError } from '../../common/model/errors.js';
 import { QUIET_MS_MAX, SLOW_TRANSFER_MS } from '../../common/model/stream-liveness.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import { services } from '../../common/rpc/service-definitions.js';
+import { LOAD_BALANCER_ATTEMPTS } from '../limits.js';
 import type { Channel, ChannelStream } from './channel.js';
 import type { FailoverReason, MemberConnections } from './member-connections.js';
 import { type Expectation, SilenceDetector } from './silence-detector.js';
@@ -168,17 +169,26 @@ export class SessionStream {
   }
 
   /**
-   * Sends a heartbeat in a call of its own, which no message on the stream can delay. A failure is
-   * ignored: an older member lacks that call, and a proxy may send it to another member.
+   * Sends a heartbeat in a call of its own, which no message on the stream can delay. A proxy may
+   * send it to other members first. Any other failure is ignored, as from a member that lacks the RPC.
    */
-  sendTouchSeparately(request: wire.TouchRequest, timeoutMs: number): void {
+  async sendTouchSeparately(
+    request: Outgoing<wire.TouchRequest>,
+    timeoutMs: number,
+  ): Promise<void> {
     const openStream = this.#openStream;
-    const onAcknowledged = (): void => {
-      if (openStream === this.#openStream) this.#listener.onItem({ touched: request.touch });
-    };
-    openStream?.channel
-      .callUnary(services.Sessions.Touch, request, { timeoutMs })
-      .then(onAcknowledged, () => undefined);
+    if (openStream === undefined) return;
+    for (let i = 0; i < LOAD_BALANCER_ATTEMPTS; i++) {
+      const error = await openStream.channel
+        .callUnary(services.Sessions.Touch, request, { timeoutMs })
+        .then(
+          () => undefined,
+          (reason: RollcallError) => reason,
+        );
+      if (openStream !== this.#openStream) return;
+      if (error === undefined) return this.#listener.onItem({ touched: request.touch });
+      if (error.code !== 'NO_SESSION') return;
+    }
   }
 
   /**

@@ -386,6 +386,10 @@ export class SessionManager {
     return { id: this.id, state: this.state.value, timeoutMs, graceMs, ageMs, pending };
   }
 
+  get secret(): Buffer | undefined {
+    return this.#secret;
+  }
+
   get isAttached(): boolean {
     return this.#attachState === 'attached';
   }

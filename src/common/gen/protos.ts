@@ -284,7 +284,7 @@ export const PROTOS: Readonly<Record<string, Readonly<Record<string, string>>>> 
     KeyFailure: '{"fields":{"key":{"type":"string","id":1},"error":{"type":"string","id":2}}}',
     ShareResponse: '{"fields":{"isComplete":{"type":"bool","id":1},"start":{"rule":"repeated","type":"KeyToken","id":2},"stop":{"rule":"repeated","type":"KeyToken","id":3},"lost":{"rule":"repeated","type":"KeyToken","id":4},"applied":{"type":"uint64","id":5},"error":{"type":"ErrorDetail","id":6}}}',
     Sessions: '{"methods":{"List":{"requestType":"ListSessionsRequest","responseType":"ListSessionsResponse"},"Get":{"requestType":"GetSessionRequest","responseType":"GetSessionResponse"},"Revoke":{"requestType":"RevokeSessionRequest","responseType":"RevokeSessionResponse"},"Stream":{"requestType":"StreamRequest","requestStream":true,"responseType":"StreamResponse","responseStream":true},"Touch":{"requestType":"TouchRequest","responseType":"TouchResponse"}}}',
-    TouchRequest: '{"fields":{"session":{"type":"uint64","id":1},"touch":{"type":"uint64","id":2}}}',
+    TouchRequest: '{"fields":{"secret":{"type":"bytes","id":1},"touch":{"type":"uint64","id":2}}}',
     TouchResponse: '{"fields":{}}',
     OpenSessionRequest: '{"fields":{"secret":{"type":"bytes","id":1},"timeoutMs":{"type":"uint32","id":2},"graceMs":{"type":"uint32","id":3},"label":{"type":"string","id":4},"register":{"type":"RegisterRequest","id":5},"delegator":{"type":"Delegator","id":6}}}',
     Delegator: '{"fields":{"identities":{"rule":"repeated","type":"string","id":1},"revision":{"type":"uint64","id":2}}}',

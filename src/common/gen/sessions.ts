@@ -56,14 +56,15 @@ export type Sessions = {
   readonly Stream: Method<StreamRequest, StreamResponse>;
   /**
    * Sends a touch of a session stream outside that stream, where no large message can delay it or
-   * its acknowledgement. It must use the stream's connection and credentials, or fails with
-   * NO_SESSION. The response is the acknowledgement.
+   * its acknowledgement. The response is the acknowledgement. A member that does not have the
+   * stream responds with NO_SESSION, so behind a proxy, try again.
    */
   readonly Touch: Method<TouchRequest, TouchResponse>;
 };
 
 export interface TouchRequest {
-  readonly session: number;
+  /** The secret with which the session was opened. */
+  readonly secret: Uint8Array;
   /** The number of the touch, as in `StreamRequest`. */
   readonly touch: number;
 }

@@ -36,7 +36,7 @@ import {
 } from './registration-handlers.js';
 import { SessionStream } from './session-stream.js';
 import { getHeartbeatIntervalMs, startHeartbeats } from './stream-heartbeats.js';
-import { StreamTouches } from './stream-touches.js';
+import { createTouchHandler } from './stream-touches.js';
 import { subscribe } from './subscription.js';
 import { createAsyncHandler, unaryHandlers } from './unary-calls.js';
 import { watch } from './watch-encoder.js';
@@ -75,7 +75,7 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
   const sessions = {
     ...unaryHandlers(context, 'Sessions', SESSION_OPERATIONS),
     Stream: toStreamHandler(SessionStream.begin),
-    Touch: StreamTouches.handle,
+    Touch: createTouchHandler(context),
   };
   const catalog = {
     ...unaryHandlers(context, 'Catalog', CATALOG_OPERATIONS),

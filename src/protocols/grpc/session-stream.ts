@@ -90,7 +90,7 @@ export class SessionStream extends AttachedCall {
     const sourceAddress = getPeerAddress(call);
     this.#sourceAddress = sourceAddress;
     this.#principal = getPrincipal(call);
-    this.#touches = new StreamTouches(call, this.attachment);
+    this.#touches = new StreamTouches(context, this.attachment);
     this.#caller = {
       // Resolve the client's address lazily. It is needed only as a default session label or
       // instance address, which most sessions never use.
@@ -297,7 +297,7 @@ export class SessionStream extends AttachedCall {
     const pendingOperation = this.#pending.get(delivery.id);
     if (pendingOperation === undefined) return;
     this.#pending.delete(delivery.id);
-    this.#recordAttach(delivery);
+    this.#recordAttach(delivery, pendingOperation);
     this.#recordWatchFormat(delivery, pendingOperation);
     const code = addResponse(
       this.#frames,
@@ -320,10 +320,11 @@ export class SessionStream extends AttachedCall {
       });
   }
 
-  #recordAttach(delivery: SuccessDelivery | FailureDelivery): void {
+  #recordAttach(delivery: SuccessDelivery | FailureDelivery, { request }: PendingOperation): void {
     if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached') return;
     this.#setSession(delivery.outcome, 'local');
-    this.#touches.onAttached(delivery.outcome.session);
+    if (request !== undefined && 'secretHash' in request)
+      this.#touches.onAttached(request.secretHash);
     const error = this.#acks.recordAttach(delivery.outcome.lastSeq);
     if (error !== undefined) this.fail(error);
   }

@@ -1,50 +1,58 @@
 /**
  * The Touch RPC, which carries a heartbeat of a session stream and its acknowledgement in a call of
  * their own. On the stream they would wait behind a large message, which on a slow link can take
- * longer than the session's timeout.
+ * longer than the session's timeout. The secret identifies the stream, because a proxy may give
+ * each call its own connection.
  */
 
 import type { TouchRequest } from '../../common/gen/index.js';
 import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { RollcallError } from '../../common/model/errors.js';
 import type { Attachment } from '../../server/member/member-api.js';
+import { hashSecret } from '../api/session-operations.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
-import { getIdentities } from '../grpc-common/principal.js';
-import type { AnyReply } from '../grpc-common/recovery-interceptor.js';
-import type { ServerCall } from '../grpc-common/server-call.js';
+import type { AnyHandler, AnyReply } from '../grpc-common/recovery-interceptor.js';
+import type { GrpcContext } from './adapter-context.js';
 
-/** The attached streams of each connection, by session. */
-const getStreams = memoizeWeak((_connection: object) => new Map<number, StreamTouches>());
+/** The streams of a member that have a session, by the hash of its secret. */
+const getStreams = memoizeWeak((_context: GrpcContext) => new Map<string, StreamTouches>());
+
+const toKey = (secretHash: Uint8Array): string => Buffer.from(secretHash).toString('base64');
+
+export function createTouchHandler(context: GrpcContext): AnyHandler {
+  return (call, reply) => {
+    const { secret, touch } = call.request as TouchRequest;
+    const secretHash = hashSecret(secret);
+    if (secretHash instanceof RollcallError) return reply!(toCallStatus(secretHash));
+    const stream = getStreams(context).get(toKey(secretHash));
+    if (stream !== undefined) return stream.submit(touch, reply!);
+    const text = 'no stream of this member has a session with that secret: try another member';
+    return reply!(toCallStatus(new RollcallError('NO_SESSION', text)));
+  };
+}
 
 /** The side of a session stream that the Touch RPC uses. At most one call waits for it. */
 export class StreamTouches {
-  readonly #stream: ServerCall<unknown, never>;
+  readonly #streams: Map<string, StreamTouches>;
   readonly #attachment: Attachment;
-  #session = 0;
+  #key: string | undefined;
   #waiting: { readonly number: number; readonly reply: AnyReply } | undefined;
 
-  constructor(stream: ServerCall<unknown, never>, attachment: Attachment) {
-    this.#stream = stream;
+  constructor(context: GrpcContext, attachment: Attachment) {
+    this.#streams = getStreams(context);
     this.#attachment = attachment;
   }
 
-  /** Handles the RPC. Only the client of a stream may keep its session alive. */
-  static handle(call: ServerCall<TouchRequest>, reply: AnyReply): void {
-    const { session, touch: number } = call.request;
-    const target = getStreams(call.connection).get(session);
-    if (target === undefined || !hasSameIdentities(call, target.#stream)) {
-      const text = `session ${session} is not attached to a stream of this client's connection: send the touch on its stream`;
-      return reply(toCallStatus(new RollcallError('NO_SESSION', text)));
-    }
-    target.#reject('a later touch has replaced this one');
-    target.#waiting = { number, reply };
-    target.#attachment.submit([{ type: 'touch', number }]);
+  submit(number: number, reply: AnyReply): void {
+    this.#reject('a later touch has replaced this one');
+    this.#waiting = { number, reply };
+    this.#attachment.submit([{ type: 'touch', number }]);
   }
 
-  onAttached(session: number): void {
+  onAttached(secretHash: Uint8Array): void {
     this.onDetached();
-    this.#session = session;
-    getStreams(this.#stream.connection).set(session, this);
+    this.#key = toKey(secretHash);
+    this.#streams.set(this.#key, this);
   }
 
   onAcknowledged(number: number): void {
@@ -54,18 +62,13 @@ export class StreamTouches {
   }
 
   onDetached(): void {
-    if (this.#session === 0) return;
     this.#reject('the session has left its stream');
-    const streams = getStreams(this.#stream.connection);
-    if (streams.get(this.#session) === this) streams.delete(this.#session);
+    if (this.#key !== undefined && this.#streams.get(this.#key) === this)
+      this.#streams.delete(this.#key);
   }
 
   #reject(text: string): void {
     this.#waiting?.reply(toCallStatus(new RollcallError('ABORTED', text)));
     this.#waiting = undefined;
   }
-}
-
-function hasSameIdentities(a: ServerCall<unknown, never>, b: ServerCall<unknown, never>): boolean {
-  return JSON.stringify(getIdentities(a)) === JSON.stringify(getIdentities(b));
 }

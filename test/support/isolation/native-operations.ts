@@ -72,6 +72,7 @@ const MESSAGE_FIELDS: Readonly<Record<string, (target: Target) => object>> = {
   }),
   DeregisterRequest: () => ({ actor: 'ann' }),
   AttachRequest: () => ({ secret: Buffer.alloc(16) }),
+  TouchRequest: () => ({ secret: Buffer.alloc(16) }),
   HoldRequest: () => ({ lease: { secret: randomBytes(16), renewal: 1 } }),
   ParticipateRequest: () => ({
     lease: { secret: randomBytes(16), renewal: 1 },

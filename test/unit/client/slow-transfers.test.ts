@@ -95,6 +95,37 @@ test.for([
   },
 );
 
+test('a separate touch that a proxy has sent to another member is sent again', async () => {
+  const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
+  const { connection, member, transfer } = await setUpLink({ session });
+  Object.assign(member, { isHung: false, hasNoLeader: true });
+  let calls = 0;
+  member.unaryHandlers.set(services.Sessions.Touch.path, () => {
+    if (++calls % 5 !== 0) throw new RollcallError('NO_SESSION', 'another member has the stream');
+    return {};
+  });
+  await transfer(30_000);
+  expect(connection.sessionManager.state.value).toBe('CONNECTED');
+});
+
+test.for(['signal', 'timeoutMs'])(
+  'an upload whose caller has given up by its %s is cancelled, and never applied',
+  async (option) => {
+    const { cluster, time, tree, stream, transfer, finish } = await setUpLink();
+    const send = stream.send.bind(stream);
+    stream.send = (frame) => !send(frame);
+    const controller = new AbortController();
+    time.after(1_000, () => controller.abort());
+    const options = option === 'signal' ? { signal: controller.signal } : { timeoutMs: 1_000 };
+    const failure = captureError(tree.set('/x', 'x'.repeat(100_000), options));
+    await transfer(1_400, (ageMs) => stream.reportUpload(ageMs));
+    expect((await failure).outcome).toBe('unknown');
+    await finish();
+    await Promise.all([tree.set('/x', 'later'), time.advance(10)]);
+    expect(cluster.applied.map((write) => write.slice(0, 10))).toEqual(['/x=first', '/x=later']);
+  },
+);
+
 test('messages that each arrive quickly do not extend the default timeout', async () => {
   const { tree, stream, transfer } = await setUpLink();
   const failure = captureError(tree.get('/x'));

@@ -76,7 +76,7 @@ describe('malformed gRPC requests', () => {
 
   it('F1: random bytes cause only client errors, never an internal error, in every method', async () => {
     // A few bytes can be a valid request, such as for a page at a revision of another cluster.
-    const validRequestCodes = ['OK', 'NO_NODE', 'SESSION_EXPIRED', 'WRONG_CLUSTER'];
+    const validRequestCodes = ['OK', 'NO_NODE', 'NO_SESSION', 'SESSION_EXPIRED', 'WRONG_CLUSTER'];
     const allowed = new Set(['PROTOCOL', 'INVALID_ARGUMENT', ...validRequestCodes]);
     for (const method of listSingleRequestMethods()) {
       const attempts = Array.from({ length: 12 }, (_, i) =>

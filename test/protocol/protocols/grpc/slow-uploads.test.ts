@@ -76,23 +76,21 @@ test('a write whose caller waits for the upload is applied', async () => {
   expect(response.create.path).toBe('/awaited');
 });
 
-test('a touch in a call of its own keeps the session alive during an upload', async () => {
-  const { session: connection, send, getResponse } = openStream();
-  await send(encode({ id: 1, open: { secret: Buffer.alloc(16, 1), timeoutMs: 2_000 } }));
-  const { session } = (await getResponse(1)).open;
+test('a touch in a call of its own keeps the session alive during an upload, on any connection', async () => {
+  const { send, getResponse } = openStream();
+  const secret = Buffer.alloc(16, 1);
+  await send(encode({ id: 1, open: { secret, timeoutMs: 2_000 } }));
+  await getResponse(1);
   const frame = encode({ id: 2, seq: 1, create: { path: '/kept', data: Buffer.alloc(3_000) } });
   await send(frame.subarray(0, 1_000));
   for (let touch = 1; touch <= 5; touch++) {
-    const call = connection.request({ ...HEADERS, ':path': Touch.path });
-    call.end(frameMessage(Touch.requestSerialize({ session, touch }))).resume();
-    const statuses = [];
-    call.on('trailers', (trailers) => statuses.push(trailers['grpc-status']));
-    await harness.advanceUntil(() => call.closed);
-    expect(statuses).toEqual(['0']);
+    const responses = [];
+    const call = harness.call(Touch, { secret, touch }).finally(() => responses.push(touch));
+    await Promise.all([call, harness.advanceUntil(() => responses.length > 0)]);
     await harness.time.advance(1_000);
   }
-  const otherConnection = await harness.call(Touch, { session, touch: 6 }).catch((error) => error);
-  expect(otherConnection.details).toContain('is not attached to a stream of this');
+  const otherSecret = harness.call(Touch, { secret: Buffer.alloc(16, 2), touch: 6 });
+  await expect(otherSecret).rejects.toMatchObject({ detail: { code: 'NO_SESSION' } });
   await send(frame.subarray(1_000));
   expect((await getResponse(2)).create.path).toBe('/kept');
 });
