@@ -172,7 +172,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     this.#registrations = new Registrations({
       ...this.#context,
       handovers: holders.handovers,
-      onSignalHandled: () => holders.markDrained(),
+      onBeforeExit: () => holders.markExiting(),
       clientState: clientState.state,
       disconnectError: clientState.disconnectError,
       haveAllEndpointsFailed: () => clientState.haveAllEndpointsFailed,
@@ -186,6 +186,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
       open: () => this.#openRecipeSession(),
       // With a listener, a signal cannot end a process that is busy.
       onIdle: () => {
+        // A handler may send the signal again, which must end the calls that wait for the close.
+        if (holders.handovers.signal.aborted) return;
         this.#unsubscribeFromSignals?.({ afterPoll: true });
         this.#unsubscribeFromSignals = undefined;
       },
@@ -287,7 +289,8 @@ export class RollcallClient extends TreeCalls implements InternalClient {
 
   /** Closes the client on a signal while it has locks, after the process's servers have drained. */
   #subscribeToSignals(): Unsubscribe | undefined {
-    const isIdle = (): boolean => !this.#recipeDeps.session.isInUse;
+    const { session, holders } = this.#recipeDeps;
+    const isIdle = (): boolean => !session.isInUse && !holders.hasWaitingCalls;
     const { shutdowns } = this.#registrations;
     let hadServers = false;
     return this.#context.onShutdownSignal?.({

@@ -193,7 +193,7 @@ export interface Election {
    * Runs `fn` when elected. If leadership is lost, the signal passed to `fn` aborts; `fn` should
    * then return, and `run` campaigns again. If `fn` finishes while still leader, `run` resigns and
    * settles with its result or error. In a graceful shutdown, leadership ends when the drain
-   * begins, and the call rejects with CLOSED at the end, as it does when the client closes.
+   * begins, and the call rejects with CLOSED when the client has closed.
    */
   run<T>(fn: (leadership: LeaderContext) => Promise<T>, options?: ElectionRunOptions): Promise<T>;
   /** Returns the current leader, or undefined if there is none. */

@@ -13,6 +13,7 @@ export class Handovers {
   readonly #controller = new AbortController();
   readonly #pending = new Set<Promise<unknown>>();
   #done: Promise<void> | undefined;
+  #waitedMs = 0;
 
   constructor(time: Time) {
     this.#time = time;
@@ -24,6 +25,11 @@ export class Handovers {
    */
   get signal(): AbortSignal {
     return this.#controller.signal;
+  }
+
+  /** The part of the functions' timeout that `waitUntilDone` has used, at most half. */
+  get waitedMs(): number {
+    return this.#waitedMs;
   }
 
   /** Keeps the ports of a draining process open until the promise settles. */
@@ -40,16 +46,19 @@ export class Handovers {
 
   /**
    * Resolves when the roles have moved and their observers have had time to learn of it, or after
-   * the timeout. Resolves at once if no handover has begun.
+   * half of the timeout. All functions share that timeout, and those under locks are aborted only
+   * after this wait. Resolves at once if no handover has begun.
    */
   async waitUntilDone(timeoutMs: number): Promise<void> {
     if (!this.signal.aborted) return;
-    if (this.#pending.size > 0) this.#done ??= this.#waitForPending(timeoutMs);
+    if (this.#pending.size > 0) this.#done ??= this.#waitForPending(timeoutMs / 2);
     await this.#done;
   }
 
   async #waitForPending(timeoutMs: number): Promise<void> {
+    const startedAtMs = this.#time.nowMs();
     await withTimeout(this.#time, timeoutMs, Promise.all(this.#pending));
+    this.#waitedMs = Math.min(this.#time.nowMs() - startedAtMs, timeoutMs);
     await sleep(this.#time, DRAIN_WAIT_MS_MIN);
   }
 }

@@ -30,8 +30,8 @@ export interface SignalSubscriber {
   isIdle?(): boolean;
   /** Returns true if the process must not keep running after `releaseResources`. */
   mustExit?(): boolean;
-  /** Called last, whether or not the resources were released. */
-  onHandled?(): void;
+  /** Called when the event loop is empty after a signal, so that every handler has finished. */
+  onBeforeExit?(): void;
 }
 
 /** The signals that request a shutdown: supervisors send SIGTERM; terminals and PM2 send SIGINT. */
@@ -75,6 +75,8 @@ function countSignalExitListeners(): number {
 class SignalDispatcher {
   readonly #signal: NodeJS.Signals;
   readonly #subscribers = new Set<SignalSubscriber>();
+  /** The subscribers that have shut down, until the event loop is empty. */
+  readonly #stopped = new Set<SignalSubscriber>();
   #activeShutdowns = 0;
   #hasSharedSignal = false;
   #isRepeatedSignal = createRepeatSignalDetector();
@@ -147,7 +149,8 @@ class SignalDispatcher {
     if (isFromOs && isOnlyHandler) process.once('uncaughtExceptionMonitor', this.#onUncaughtError);
     if (isOnlyHandler)
       await Promise.allSettled(subscribers.map((subscriber) => subscriber.releaseResources()));
-    for (const subscriber of subscribers) subscriber.onHandled?.();
+    for (const subscriber of subscribers) this.#stopped.add(subscriber);
+    process.off('beforeExit', this.#onBeforeExit).once('beforeExit', this.#onBeforeExit);
     this.#activeShutdowns--;
     this.#removeListenerIfUnused();
     if (!isFromOs || !isOnlyHandler) return;
@@ -156,6 +159,11 @@ class SignalDispatcher {
     if (!this.#isNeeded) process.channel?.unref?.();
     setTimeout(() => this.#terminate(), LINGER_MS_MAX).unref();
   }
+
+  readonly #onBeforeExit = (): void => {
+    for (const subscriber of this.#stopped) subscriber.onBeforeExit?.();
+    this.#stopped.clear();
+  };
 
   /**
    * Ends the process by the signal if the error that is about to crash it only reports the closing

@@ -140,7 +140,7 @@ export class WatchedGroup implements api.Group {
     ).catch((error) => {
       throw closeSignal.aborted ? closeSignal.reason : error;
     });
-    const participation = new GroupParticipation(deps, waitOptions, place);
+    const participation = new GroupParticipation(deps, waitOptions, place, closeSignal);
     this.#participations.add(participation);
     void participation.left.then(() => this.#participations.delete(participation));
     if (closeSignal.aborted) await participation.leave();

@@ -35,10 +35,11 @@ export class Holders {
   /** The locks that the application releases itself. */
   readonly #handles = new Set<Holder>();
   readonly #count = new ObservableValue(0);
-  readonly #phase = new ObservableValue<'open' | 'drained' | 'closed'>('open');
+  readonly #phase = new ObservableValue<'open' | 'exiting' | 'closed'>('open');
   readonly #stopController = new AbortController();
   /** The functions from which the running code was called, outermost first. */
   readonly #callers = new AsyncLocalStorage<readonly Holder[]>();
+  #waitingCallCount = 0;
   #hasInterruptedJob = false;
   #isWaiting = true;
   #finishClose: (() => Promise<void>) | undefined;
@@ -55,6 +56,11 @@ export class Holders {
 
   get hasFunctions(): boolean {
     return this.#functions.size > 0;
+  }
+
+  /** True if a call waits for the client to close before it settles. */
+  get hasWaitingCalls(): boolean {
+    return this.#waitingCallCount > 0;
   }
 
   /** True if the running code was called from a function that holds a lock. */
@@ -103,7 +109,8 @@ export class Holders {
 
   /**
    * Aborts the signals of all functions, and waits for them to return. After a process signal, it
-   * does the same for handles, because the application has not chosen the moment.
+   * does the same for handles, because the application has not chosen the moment. The time that
+   * the drain has waited for roles counts towards the timeout.
    */
   async stop(timeoutMs: number, isProcessSignal: boolean): Promise<StopResult> {
     const reason = clientClosedError();
@@ -111,9 +118,10 @@ export class Holders {
     this.handovers.begin(reason);
     const handles = isProcessSignal ? this.#handles : new Set<Holder>();
     for (const holder of [...this.#functions, ...handles]) holder.abort(reason);
+    const remainingMs = timeoutMs - this.handovers.waitedMs;
     await Promise.all([
-      this.#waitUntilEmpty(this.#functions, timeoutMs),
-      this.#waitUntilEmpty(handles, Math.min(timeoutMs, RELEASE_WAIT_MS_MAX)),
+      this.#waitUntilEmpty(this.#functions, remainingMs),
+      this.#waitUntilEmpty(handles, Math.min(remainingMs, RELEASE_WAIT_MS_MAX)),
     ]);
     const hasInterruptedLocks = this.#hasInterruptedJob || (handles.size > 0 && !this.hasFunctions);
     return { hasRunningFunctions: this.hasFunctions, hasInterruptedLocks };
@@ -142,9 +150,9 @@ export class Holders {
     if (finished !== undefined) await withTimeout(this.#time, RELEASE_WAIT_MS_MAX, finished);
   }
 
-  /** Records that the servers have shut down after a signal. The application may close later. */
-  markDrained(): void {
-    this.#phase.set('drained');
+  /** Records that the process has nothing left to do after a signal, so nobody will close the client. */
+  markExiting(): void {
+    this.#phase.set('exiting');
   }
 
   markClosed(): void {
@@ -153,15 +161,16 @@ export class Holders {
 
   /**
    * Resolves when a call that was ended by the close or the drain may settle. Its caller may exit the
-   * process, so that is after the close, unless the close is waiting for this caller. An application
-   * that handles the signal itself may await the call before it closes the client, so the call then
-   * settles when `callerSignal` aborts or, without one, when the servers have shut down. The timer
-   * keeps a caller that retries in a loop from blocking the event loop.
+   * process, which would cut off the application's own signal handler. So that is after the close,
+   * unless the close is waiting for this caller. Before a close has begun, it is also when
+   * `callerSignal` aborts or the event loop is empty. The timer keeps a caller that retries in a loop
+   * from blocking the event loop.
    */
   async waitUntilClosed(callerSignal?: AbortSignal): Promise<void> {
     if (!this.isInsideFunction) {
-      const lastPhase = callerSignal === undefined ? 'drained' : 'closed';
-      await this.#phase.waitFor((phase) => phase === lastPhase, callerSignal);
+      this.#waitingCallCount++;
+      await this.#phase.waitFor((phase) => phase !== 'open', callerSignal);
+      this.#waitingCallCount--;
       if (this.stopSignal.aborted) await this.#phase.waitFor((phase) => phase === 'closed');
     }
     await sleep(this.#time, 0);

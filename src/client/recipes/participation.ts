@@ -24,14 +24,24 @@ export class GroupParticipation implements api.Participation {
   readonly #deps: RecipeDeps;
   readonly #waitOptions: WaitOptions;
   readonly #node: ObservableValue<QueueNode>;
+  /** Aborts when the participant begins to leave, for any reason. */
   readonly #leaveController = new AbortController();
+  /** Aborts when the application calls `leave`. */
+  readonly #requestController = new AbortController();
+  readonly #groupCloseSignal: AbortSignal;
   /** The sharer of the current node, and the earlier ones whose functions are still running. */
   readonly #sharers = new Set<KeySharer>();
   /** The call of `share`, while it lasts. */
   #sharing: { readonly keys: ObservableValue<KeysByText>; readonly runner: KeyRunner } | undefined;
 
-  constructor(deps: RecipeDeps, waitOptions: WaitOptions, first: AcquiredLock) {
+  constructor(
+    deps: RecipeDeps,
+    waitOptions: WaitOptions,
+    first: AcquiredLock,
+    groupCloseSignal: AbortSignal,
+  ) {
     this.#deps = deps;
+    this.#groupCloseSignal = groupCloseSignal;
     this.#waitOptions = { ...waitOptions, isRejoining: true };
     this.#node = new ObservableValue(first.queueNode);
     const { handovers } = deps.holders;
@@ -69,8 +79,12 @@ export class GroupParticipation implements api.Participation {
       throw invalidArgument('this participant already shares keys; change them with setKeys');
     const { path, authErrors } = this.#waitOptions;
     const runner = new KeyRunner(deps, path, fn as (owned: api.OwnedKey<api.GroupKey>) => unknown);
+    const { handovers, stopSignal } = deps.holders;
+    const requestSignals = [this.#requestController.signal, this.#groupCloseSignal];
     const shareUntil = async (signal: AbortSignal): Promise<void> => {
-      closeSignal.throwIfAborted();
+      // A drain alone does not fail the call, which then runs no key.
+      const isClosed = [stopSignal, ...requestSignals].some(({ aborted }) => aborted);
+      if (isClosed || !handovers.signal.aborted) closeSignal.throwIfAborted();
       let failure: RollcallError | undefined;
       while (failure === undefined) {
         const node = await this.#node.waitFor((it) => !it.signal.aborted, signal);
@@ -91,8 +105,9 @@ export class GroupParticipation implements api.Participation {
         shareUntil,
       );
     } finally {
+      if (handovers.signal.aborted)
+        await deps.holders.waitUntilClosed(AbortSignal.any(requestSignals.concat(signal ?? [])));
       this.#sharing = undefined;
-      if (deps.holders.handovers.signal.aborted) await deps.holders.waitUntilClosed(signal);
     }
   }
 
@@ -103,6 +118,7 @@ export class GroupParticipation implements api.Participation {
   }
 
   async leave(): Promise<void> {
+    this.#requestController.abort();
     this.#leaveController.abort(new RollcallError('CLOSED', 'the participant has left its group'));
     // Leaving waits for the function that has called this.
     if (this.#sharing?.runner.isCaller !== true) await this.left;

@@ -22,8 +22,8 @@ export interface ShutdownManagerDeps {
   readonly handovers: Handovers;
   /** The client's own deadline for the functions that run under its locks. */
   readonly shutdownTimeoutMs?: number | undefined;
-  /** Called when the SDK has done all that a signal makes it do. */
-  onSignalHandled(): void;
+  /** Called when the event loop is empty after a signal. */
+  onBeforeExit(): void;
   /** Subscribes to SIGTERM and SIGINT, and returns a function that unsubscribes. */
   readonly onShutdownSignal?: (subscriber: SignalSubscriber) => () => void;
   /**
@@ -177,7 +177,7 @@ export class ShutdownManager {
       releaseResources: async () => {
         if (this.#registrations.size === 0) await this.#deps.close();
       },
-      onHandled: () => this.#deps.onSignalHandled(),
+      onBeforeExit: () => this.#deps.onBeforeExit(),
     });
   }
 
