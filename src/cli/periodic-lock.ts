@@ -1,5 +1,9 @@
 /** Turns `Lock.runOncePer` into a lock that `rollcall lock` acquires and releases like any other. */
 import type { Lock, RunOncePerOptions } from '../client/index.js';
+import { RollcallError } from '../common/model/errors.js';
+
+/** The failure of a command that was told to stop. Its exit code does not say whether it finished. */
+export const INTERRUPTED = 'interrupted';
 
 /** A lock or permit that is held for a command. */
 export interface CommandLock {
@@ -19,6 +23,8 @@ export function acquirePeriod(
   const ended = Promise.withResolvers<void>();
   const release = async (failure?: string): Promise<void> => {
     if (failure === undefined) ended.resolve();
+    else if (failure === INTERRUPTED)
+      ended.reject(new RollcallError('ABORTED', 'the command was terminated'));
     else ended.reject(Object.assign(new Error('the command has failed'), { code: failure }));
     await settled;
   };

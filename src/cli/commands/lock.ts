@@ -30,7 +30,7 @@ import {
   parsePositiveInteger,
 } from '../option-parsers.js';
 import { note, printable } from '../output.js';
-import { acquirePeriod, type CommandLock } from '../periodic-lock.js';
+import { acquirePeriod, type CommandLock, INTERRUPTED } from '../periodic-lock.js';
 import { refuseOnWindows } from '../windows.js';
 
 /**
@@ -225,14 +225,18 @@ async function runWithLock(
   };
   const release = (failure: string | undefined) =>
     withTimeout(systemTime, RELEASE_MS_MAX, lock.release(failure)).catch(() => {});
+  let isSignalled = false;
   const programEnd = await runProgram(commandLine, {
     environment,
+    beforeTerminate: async () => {
+      isSignalled = true;
+    },
     terminateSignal: lockMonitor.end,
     killSignal: lockMonitor.kill,
     terminatesChildren: true,
   }).catch((error) => release('not started').then(() => Promise.reject(error)));
   const isLost = lockMonitor.end.aborted;
-  if (isLost) await release('terminated');
+  if (isLost || isSignalled) await release(INTERRUPTED);
   else await release(programEnd.code === 0 ? undefined : `exit code ${programEnd.code}`);
   if (!isLost) return programEnd;
   const message = `the lock ${printable(path)} may have been lost: ${commandLine[0]} was terminated`;

@@ -113,7 +113,8 @@ async function runIfDue<T>(job: Job<T>, queueNode: QueueNode): Promise<api.Perio
     }),
   ]);
   const hasFailed = outcome.status === 'rejected';
-  const result = signal.aborted ? 'interrupted' : hasFailed ? 'failed' : 'succeeded';
+  const isInterrupted = signal.aborted || (hasFailed && isRollcallError(outcome.reason, 'ABORTED'));
+  const result = isInterrupted ? 'interrupted' : hasFailed ? 'failed' : 'succeeded';
   const error = result === 'failed' && hasFailed ? describeError(outcome.reason) : undefined;
   if (queueNode.lossError === undefined)
     await write(queueNode, path, { ...record, startedAt, result, error }, false).catch((error) =>

@@ -58,6 +58,16 @@ it('a run whose process is killed is shown as interrupted', async () => {
     .toMatchObject({ state: 'interrupted' });
 });
 
+it('a command that stops as told after SIGTERM is interrupted, and can be repeated', async () => {
+  const holder = start('--once-per 1h stops', "trap 'exit 0' TERM; echo mine; sleep 60 & wait");
+  await holder.until(({ lines }) => lines.find((line) => line.includes('mine')));
+  holder.kill('SIGTERM');
+  await expect
+    .poll(() => readLastRun('stops'), { timeout: 10_000 })
+    .toMatchObject({ state: 'interrupted' });
+  expect(await run('--once-per 1h --retry-failed stops')).toEqual([0, 'ran\n']);
+});
+
 it('a caller gives up after one period if the lock stays held', async () => {
   await using _held = await rig.client.lock('/locks/hangs').acquire();
   expect(await run('--once-per 1s hangs')).toEqual([1, '']);
