@@ -4,7 +4,8 @@
  *
  * The first run fixes the schedule, which so follows the callers' own, in any time zone. A period
  * begins a tenth before its scheduled time, so that callers who come at that time, a little early or
- * late, fall into the same period. A late run does not move the schedule, which therefore never drifts.
+ * late, fall into the same period. The first run may have been by hand, so an early second run corrects
+ * the schedule. Later ones do not move it, so it never drifts.
  */
 import { childPath } from './path.js';
 
@@ -68,6 +69,9 @@ export function planRun(
   const periods = Math.floor((requestedAt - last.scheduledAt + earlyMs) / periodMs);
   if (periods < 1) return retryFailed && last.result !== 'succeeded' ? last.scheduledAt : undefined;
   const scheduledAt = last.scheduledAt + periods * periodMs;
+  // Callers that come at the very start of a period would sometimes miss it. The added millisecond
+  // marks the schedule as corrected, because a caller that polls is always early.
+  if (requestedAt < scheduledAt && last.scheduledAt === last.requestedAt) return requestedAt + 1;
   // A run at the very end of a period begins a new schedule, or the next could follow within seconds.
   return requestedAt - scheduledAt >= periodMs - 2 * earlyMs ? requestedAt : scheduledAt;
 }

@@ -52,6 +52,20 @@ test.each([
   },
 );
 
+test.each([
+  ['hourly', HOUR, range(200).map((i) => START + i * HOUR), 5 * MINUTE],
+  ['daily with summer time', DAY, range(400).map((i) => START + i * DAY + summerOffset(i)), MINUTE],
+  ['monthly', 30 * DAY, range(240).map((i) => Date.UTC(2027, i + 1, 1)), HOUR],
+])('a first run by hand makes a job that runs %s skip no later time', (_, ms, ticks, skew) => {
+  const random = createSeededRandom(inject('seed'));
+  for (const step of range(200)) {
+    const byHand = ticks[0]! - Math.round(((step + 1) / 200) * ms);
+    const calls = ticks.flatMap((at) => range(3).map(() => at + random.below(skew)));
+    const runs = listRuns([byHand, ...calls], () => ms).filter((at) => at >= ticks[1]!);
+    expect(runs, `step ${step}`).toHaveLength(ticks.length - 1);
+  }
+});
+
 test('a machine that comes late runs only the periods that the others have missed', () => {
   const punctual = [0, 1, 3, 4].map((i) => START + i * HOUR);
   const late = range(5).map((i) => START + i * HOUR + 45 * MINUTE);
@@ -61,7 +75,7 @@ test('a machine that comes late runs only the periods that the others have misse
 
 test('a job that is tried every minute runs once per hour, without drift', () => {
   const calls = range(30 * 24 * 60).map((i) => START + i * (MINUTE + 7));
-  const expected = Math.floor((calls.at(-1)! - START + 6 * MINUTE) / HOUR) + 1;
+  const expected = Math.floor((calls.at(-1)! - START + 12 * MINUTE) / HOUR) + 1;
   expect(listRuns(calls, () => HOUR)).toHaveLength(expected);
 });
 
