@@ -2,7 +2,7 @@
 import type { Lock, RunOncePerOptions } from '../client/index.js';
 import { RollcallError } from '../common/model/errors.js';
 
-/** The failure of a command that was told to stop. Its exit code does not say whether it finished. */
+/** The failure of a command that was terminated. Its exit code does not say whether it finished. */
 export const INTERRUPTED = 'interrupted';
 
 /** A lock or permit that is held for a command. */

@@ -58,7 +58,7 @@ it('a run whose process is killed is shown as interrupted', async () => {
     .toMatchObject({ state: 'interrupted' });
 });
 
-it('a command that stops as told after SIGTERM is interrupted, and can be repeated', async () => {
+it('a command that exits with 0 after SIGTERM is interrupted, and can be repeated', async () => {
   const holder = start('--once-per 1h stops', "trap 'exit 0' TERM; echo mine; sleep 60 & wait");
   await holder.until(({ lines }) => lines.find((line) => line.includes('mine')));
   holder.kill('SIGTERM');
