@@ -1,5 +1,5 @@
 /**
- * Detects the requests of undici and `fetch` that an HTTP/2 server has not processed: it reset their
+ * Detects the requests that an HTTP/2 server has not processed: it reset their
  * stream with REFUSED_STREAM, or its GOAWAY named an earlier stream as the last (RFC 9113, 8.7).
  * Healthy servers do that whenever they retire a connection.
  *
@@ -29,8 +29,13 @@ interface UndiciMessage {
   readonly error: object;
 }
 
+interface Goaway {
+  code?: number;
+  lastStreamId?: number;
+}
+
 const transmissions = new WeakMap<object, Transmission>();
-const goawayBySession = new WeakMap<Http2Session, { lastStreamId?: number }>();
+const goawayBySession = new WeakMap<Http2Session, Goaway>();
 const refusalErrors = new WeakSet<object>();
 /** undici opens a stream directly after it has published the headers. */
 let opening: { readonly transmission: Transmission; readonly socket: Socket } | undefined;
@@ -72,9 +77,14 @@ export function detectRefusedStreams(): void {
   });
   subscribe('undici:request:error', (message) => {
     const { request, error } = message as UndiciMessage;
-    if (wasAlwaysRefused(transmissions.get(request))) refusalErrors.add(Object(error));
-    else refusalErrors.delete(error);
+    recordFailure(error, wasAlwaysRefused(transmissions.get(request)));
   });
+}
+
+/** Records for `wasStreamRefused` how the request has ended that has failed with the error. */
+export function recordFailure(error: object, isRefused: boolean): void {
+  if (isRefused) refusalErrors.add(Object(error));
+  else refusalErrors.delete(error);
 }
 
 function wasAlwaysRefused(transmission: Transmission | undefined): boolean {
@@ -82,8 +92,11 @@ function wasAlwaysRefused(transmission: Transmission | undefined): boolean {
   return transmission.earlier === undefined || wasAlwaysRefused(transmission.earlier);
 }
 
-/** The listeners come first, because those of undici fail the request. */
-function watchStream(stream: ClientHttp2Stream): () => boolean {
+/**
+ * Returns a function that tells whether the stream was refused. The listeners come first, because
+ * those of undici fail the request.
+ */
+export function watchStream(stream: ClientHttp2Stream): () => boolean {
   const goaway = goawayBySession.getOrInsertComputed(stream.session!, watchGoaway);
   let hasResponse = false;
   let isUnsent = false;
@@ -96,13 +109,16 @@ function watchStream(stream: ClientHttp2Stream): () => boolean {
   });
   return () => {
     const isAfterLast = (stream.id ?? 0) > (goaway.lastStreamId ?? Infinity);
-    return !hasResponse && (isUnsent || isAfterLast || stream.rstCode === REFUSED_STREAM);
+    // Node.js copies the code of a GOAWAY to all streams, including the processed ones.
+    const isReset = stream.rstCode === REFUSED_STREAM && goaway.code !== REFUSED_STREAM;
+    return !hasResponse && (isUnsent || isAfterLast || isReset);
   };
 }
 
-function watchGoaway(session: Http2Session): { lastStreamId?: number } {
-  const goaway: { lastStreamId?: number } = {};
-  session.prependListener('goaway', (_code, lastStreamId: number) => {
+function watchGoaway(session: Http2Session): Goaway {
+  const goaway: Goaway = {};
+  session.prependListener('goaway', (code: number, lastStreamId: number) => {
+    goaway.code = code;
     goaway.lastStreamId = lastStreamId;
   });
   return goaway;

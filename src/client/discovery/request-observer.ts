@@ -1,10 +1,11 @@
 /**
  * Observes the HTTP requests that the function of `run` sends to its instance, because its return
- * value or error need not show them. Diagnostics channels publish the requests of `fetch`, undici and
- * `node:http`, and `AsyncLocalStorage` attributes each to its attempt.
+ * value or error need not show them. Diagnostics channels publish the requests of `fetch`, undici,
+ * `node:http` and `node:http2`, and `AsyncLocalStorage` attributes each to its attempt.
  *
  * A queue may run a request in the context of another attempt, or in none. So only the first request of
- * a context is known to be its own. Any other may belong to each attempt at the same server.
+ * a context is known to be its own. Any other may belong to each attempt at the same server,
+ * unless an integration has balanced it, which makes it a call of its own.
  *
  * Other protocols are left to `SocketObserver`. A program that never calls `run` has no subscription
  * to requests.
@@ -18,6 +19,8 @@ import { formatHostPort } from '../../common/lib/net/address.js';
 import { IS_BUN, IS_DENO } from '../../common/lib/runtime.js';
 import { hasPort, isSameHost } from '../../common/model/connect-target.js';
 import type { Instance } from '../../common/model/instance.js';
+import { fetchWithResends, getFetchCall } from './fetch-resend.js';
+import { subscribeToNodeHttp2 } from './http2-observer.js';
 import { detectRefusedStreams, wasStreamRefused } from './refused-streams.js';
 import { markAsHttp, markAsUpgraded, SocketObserver } from './socket-observer.js';
 
@@ -25,6 +28,7 @@ interface Target {
   readonly host: string;
   readonly port: number | undefined;
   readonly path: string;
+  readonly method?: string;
 }
 
 interface ServerAttempts {
@@ -37,9 +41,11 @@ interface ServerAttempts {
 
 /** Receives the progress of one request. */
 interface RequestListener {
+  /** True if the request is known to belong to one call. */
+  readonly isAttributed: boolean;
   onSent(): void;
   /** `isRefused`: the server has declared that it did not process the request. */
-  onFailed(isRefused: boolean): void;
+  onFailed(isRefused: boolean, isNodeHttp2?: boolean): void;
   onResponse(status: number): void;
 }
 
@@ -49,10 +55,26 @@ const storage = new AsyncLocalStorage<RequestObserver>();
 /** The attempts in progress, by the host and port of their instance. */
 const attemptsByServer = new Map<string, ServerAttempts>();
 let isSubscribed = false;
+let isNextRequestBalanced = false;
+
+/** Calls `dispatch`, in which an integration hands a request to the pool of an instance. */
+export function dispatchBalanced(dispatch: () => boolean): boolean {
+  isNextRequestBalanced = true;
+  try {
+    return dispatch();
+  } finally {
+    isNextRequestBalanced = false;
+  }
+}
 
 export class RequestObserver {
   /** True if a request to the instance has failed. Unless `hasSent`, it was not processed. */
   hasFailed = false;
+  /**
+   * True if the latest request was a stream of `node:http2` that the instance has refused. The
+   * function's error need not show it, because got replaces that of the stream.
+   */
+  wasLastStreamRefused = false;
   /** The first 5xx status from the instance, or else the latest status. */
   status: number | undefined;
   readonly #instance: Instance;
@@ -81,24 +103,32 @@ export class RequestObserver {
   }
 
   /** Attributes a new request. Returns undefined if it concerns no attempt. */
-  static onRequest(target: Target): RequestListener | undefined {
+  static onRequest(target: Target, isBalanced = false): RequestListener | undefined {
     const inContext = storage.getStore();
     const server = attemptsByServer.get(toServerKey(target));
     if (inContext === undefined && server === undefined) return undefined;
     const owner = inContext?.findAttemptAt(server);
     const isFirst = owner !== undefined && server!.withoutRequest.delete(owner);
-    const [oldest] = owner === undefined && server !== undefined ? server.withoutRequest : [];
+    const fetchCall = getFetchCall();
+    const isAttributed = isFirst || isBalanced || fetchCall?.isResendOfFirst === true;
+    fetchCall?.onRequest(isAttributed);
+    const isOwnerless = owner === undefined && !isBalanced;
+    const [oldest] = isOwnerless && server !== undefined ? server.withoutRequest : [];
     if (oldest !== undefined) server!.withoutRequest.delete(oldest);
     let senders: readonly RequestObserver[] | undefined;
     return {
+      isAttributed,
       onSent: () => {
-        if (server !== undefined && !isFirst) server.ambiguousSends++;
+        if (server !== undefined && !isAttributed) server.ambiguousSends++;
         senders ??= inContext?.onSent(target);
       },
-      onFailed: (isRefused) => {
+      onFailed: (isRefused, isNodeHttp2 = false) => {
         if (isRefused) for (const sender of senders ?? []) sender.#sentCount--;
         senders = undefined;
         inContext?.onFailed(target);
+        if (owner !== undefined) owner.wasLastStreamRefused = isRefused && isNodeHttp2;
+        if (isRefused && owner !== undefined && !isBalanced)
+          fetchCall?.onRefused(target.method, target.path);
       },
       onResponse: (status) => (oldest ?? inContext)?.onResponse(target, status),
     };
@@ -139,6 +169,7 @@ export class RequestObserver {
 
   /** Returns the attempts, of this one and its parents, to whose instance the request was sent. */
   onSent(target: Target): RequestObserver[] {
+    this.wasLastStreamRefused = false;
     const senders = this.#parent?.onSent(target) ?? [];
     if (!this.#isInstance(target)) return senders;
     this.#sentCount++;
@@ -186,7 +217,12 @@ function subscribeToRequests(): void {
   detectRefusedStreams();
   subscribeToUndici();
   subscribeToNodeHttp();
-  if (IS_BUN || IS_DENO) wrapGlobalFetch();
+  if (!IS_BUN && !IS_DENO)
+    subscribeToNodeHttp2({
+      onRequest: RequestObserver.onRequest,
+      getContext: () => storage.getStore(),
+    });
+  wrapGlobalFetch(IS_BUN || IS_DENO ? observeFetch : fetchWithResends);
 }
 
 interface UndiciMessage {
@@ -207,8 +243,11 @@ function subscribeToUndici(): void {
   const on = (name: string, listener: (message: UndiciMessage) => void): void =>
     subscribe(`undici:${name}`, (message) => listener(message as UndiciMessage));
   on('request:create', ({ request }) => {
+    const isBalanced = isNextRequestBalanced;
+    isNextRequestBalanced = false;
     if (attemptsByServer.size === 0) return;
-    const listener = RequestObserver.onRequest(parseTarget(String(request.origin), request.path));
+    const target = parseTarget(String(request.origin), request.path);
+    const listener = RequestObserver.onRequest({ ...target, method: request.method }, isBalanced);
     if (listener !== undefined) requests.set(request, listener);
   });
   on('client:connected', ({ socket }) => markAsHttp(socket));
@@ -269,20 +308,28 @@ function getNodeTarget({ host, path, socket }: ClientRequest): Target {
   return /^https?:/.test(path) ? parseTarget(path) : { host, port: socket?.remotePort, path };
 }
 
-/** The `fetch` of Deno and of older versions of Bun publishes nothing. */
-function wrapGlobalFetch(): void {
+type Send = (args: readonly unknown[]) => Promise<Response>;
+type FetchWrapper = (send: Send, args: unknown[], observer: RequestObserver) => Promise<Response>;
+
+/** The wrapper gets only the calls from the function of a `run`. */
+function wrapGlobalFetch(wrapper: FetchWrapper): void {
   const apply = (original: typeof fetch, self: unknown, args: unknown[]): Promise<Response> => {
     const observer = storage.getStore();
-    const result: Promise<Response> = Reflect.apply(original, self, args);
-    if (observer === undefined) return result;
-    // No error of Deno shows that a request was not sent.
-    if (IS_DENO) observer.onSent(parseTarget(String(Object(args[0]).url ?? args[0])));
-    return Promise.resolve(result).then((response) => {
-      // A test's replacement for `fetch` may return anything.
-      if (response instanceof Response)
-        observer.onResponse(parseTarget(response.url), response.status);
-      return response;
-    });
+    const send: Send = (it) => Reflect.apply(original, self, it);
+    return observer === undefined ? send(args) : wrapper(send, args, observer);
   };
-  Reflect.set(globalThis, 'fetch', new Proxy(fetch, { apply }));
+  if (typeof fetch === 'function') Reflect.set(globalThis, 'fetch', new Proxy(fetch, { apply }));
+}
+
+/** The `fetch` of Deno and of older versions of Bun publishes nothing. */
+function observeFetch(send: Send, args: unknown[], observer: RequestObserver): Promise<Response> {
+  const result = send(args);
+  // No error of Deno shows that a request was not sent.
+  if (IS_DENO) observer.onSent(parseTarget(String(Object(args[0]).url ?? args[0])));
+  return Promise.resolve(result).then((response) => {
+    // A test's replacement for `fetch` may return anything.
+    if (response instanceof Response)
+      observer.onResponse(parseTarget(response.url), response.status);
+    return response;
+  });
 }

@@ -26,7 +26,7 @@ import {
   checkTimeout,
 } from '../core/validate-arguments.js';
 import type { AcquireOptions, CallResult, PickHandle, RunContext, RunOptions } from '../types.js';
-import { wasOnlyStreamRefused } from './refused-streams.js';
+import { recordFailure, wasOnlyStreamRefused } from './refused-streams.js';
 import { RequestObserver } from './request-observer.js';
 import { TriedInstances } from './tried-instances.js';
 import { wasNeverSent } from './unsent-proof.js';
@@ -141,6 +141,10 @@ class RetryingCall<T> {
     try {
       const promise = requests.observe(() => invoke(this.#fn, pickHandle.instance, context));
       return await deadline.race(promise);
+    } catch (error) {
+      if (requests.wasLastStreamRefused && !deadline.signal.aborted && !wasAborted(error))
+        recordFailure(Object(error), true);
+      throw error;
     } finally {
       requests.end();
       attemptDeadline?.release();

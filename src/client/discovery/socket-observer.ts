@@ -1,7 +1,8 @@
 /**
  * Shows `run` whether this process has written to an instance in a protocol whose requests it cannot
  * see, such as gRPC or that of a database. A pooled connection serves many calls, so a write counts
- * for every attempt at that server. Connections of the observed HTTP clients are exempt.
+ * for every attempt at that server. Connections of the observed HTTP clients are exempt, and on those
+ * of `node:http2` only the reported writes count.
  *
  * A pool may connect long before the first `run`, so sockets are recorded from the import on. Until
  * then they are only kept in a set.
@@ -19,7 +20,8 @@ class Server {
   static readonly #byKey = new Map<string, Server>();
   readonly #key: string;
   readonly #bytesAtStart = new Map<Socket, number>();
-  #bytesOfRemoved = 0;
+  /** The bytes of removed sockets, and one for each reported write. */
+  #otherBytes = 0;
   #references = 0;
 
   private constructor(key: string) {
@@ -41,12 +43,17 @@ class Server {
   }
 
   remove(socket: Socket): void {
-    this.#bytesOfRemoved += getBytesWritten(socket) - this.#bytesAtStart.get(socket)!;
+    const atStart = this.#bytesAtStart.get(socket);
+    if (atStart !== undefined) this.#otherBytes += getBytesWritten(socket) - atStart;
     this.#bytesAtStart.delete(socket);
   }
 
+  addWrite(): void {
+    this.#otherBytes++;
+  }
+
   countBytes(): number {
-    let bytes = this.#bytesOfRemoved;
+    let bytes = this.#otherBytes;
     for (const [socket, atStart] of this.#bytesAtStart) bytes += getBytesWritten(socket) - atStart;
     return bytes;
   }
@@ -56,7 +63,7 @@ interface Connection {
   /** The host name that was dialed, if any. */
   name?: string;
   /** `upgraded`: it began as HTTP, and may now carry any protocol. */
-  protocol: 'unknown' | 'http' | 'upgraded';
+  protocol: 'unknown' | 'http' | 'http2' | 'upgraded';
   /** Set while its writes are counted. */
   servers?: readonly Server[] | undefined;
 }
@@ -104,6 +111,23 @@ export function markAsHttp(socket: Socket): void {
   if (connection?.protocol !== 'unknown') return;
   connection.protocol = 'http';
   stopCounting(socket, connection);
+}
+
+/**
+ * Stops counting the bytes of a connected socket of `node:http2`, whose streams are observed one by
+ * one. Returns the host that was dialed, or undefined if the socket is observed in another way.
+ */
+export function markAsHttp2(socket: Socket): string | undefined {
+  const connection = connections.get(socket);
+  if (connection?.servers === undefined || connection.protocol === 'upgraded') return undefined;
+  connection.protocol = 'http2';
+  for (const server of connection.servers) server.remove(socket);
+  return connection.name ?? socket.remoteAddress;
+}
+
+/** Counts a write to a socket of `node:http2` that may belong to any attempt. */
+export function reportWrite(socket: Socket): void {
+  for (const server of connections.get(socket)?.servers ?? []) server.addWrite();
 }
 
 /** Ends the exemption of a socket that is about to become a WebSocket or a tunnel. */

@@ -11,6 +11,7 @@ import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
 import { validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
 import { invalidArgument } from '../../../common/model/errors.js';
+import { dispatchBalanced } from '../../discovery/request-observer.js';
 import type { Client, Discovery, PickHandle } from '../../index.js';
 import {
   getHttpAddress,
@@ -251,7 +252,7 @@ class Exchange {
       const mayUseHttp2 = address.isSecure || usesH2c(options.pool);
       const body = attempt.trackUpload(this.#body.open(mayUseHttp2));
       const overrides: object = { origin: undefined, path, body, headersTimeout };
-      return pool.dispatch({ ...request, ...overrides }, attempt);
+      return dispatchBalanced(() => pool.dispatch({ ...request, ...overrides }, attempt));
     } catch (cause) {
       const error = new Error(`requests cannot be sent to ${instance.url}`, { cause });
       attempt.onResponseError(this.control, error);

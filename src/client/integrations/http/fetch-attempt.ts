@@ -8,6 +8,7 @@ import {
   wasDenoConnectFailure,
 } from '../../../common/model/error-classification.js';
 import { isTimeout } from '../../../common/model/errors.js';
+import { dispatchBalanced } from '../../discovery/request-observer.js';
 import type { PickHandle } from '../../index.js';
 import { getHttpAddress, getOrigin } from './address.js';
 import { Attempt, type Handler, RequestControl, validateHandler } from './attempt.js';
@@ -177,6 +178,6 @@ export class FetchAttempt {
       body: attempt.trackUpload(request.body),
       headersTimeout,
     };
-    return pool.dispatch(Object.assign({}, request, overrides), attempt);
+    return dispatchBalanced(() => pool.dispatch(Object.assign({}, request, overrides), attempt));
   };
 }
