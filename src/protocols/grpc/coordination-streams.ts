@@ -2,12 +2,14 @@
  * The streams of the Coordination service, on which a client holds a lock or takes part in a group
  * without implementing sessions. The first message opens the stream's place in a queue.
  *
- * Invariant: a lease is sent only together with or after the state that it covers, so a client that
- * has lost its place never extends its belief in an old one.
+ * Invariants: a lease is sent only together with or after the state that it covers, so a client that
+ * has lost its place never extends its belief in an old one. The queue is read as the member, so
+ * nothing is sent unless the client may still read and write its path.
  */
 
 import type * as wire from '../../common/gen/index.js';
 import { HoldKind } from '../../common/gen/index.js';
+import type { Cancel } from '../../common/lib/environment.js';
 import type { SessionAttached } from '../../common/model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { SEMAPHORE_LIMIT_MAX } from '../../common/model/limits.js';
@@ -30,6 +32,10 @@ import { startHeartbeats } from './stream-heartbeats.js';
 type QueueRequest = Pick<wire.HoldRequest, 'path' | 'value' | 'lease' | 'heartbeatIntervalMs'>;
 type Call<Request> = ServerCall<Request | MalformedRequest, Buffer>;
 
+/** How often the permissions of a stream are checked while it is sent nothing. */
+const ACCESS_CHECK_INTERVAL_MS = 1_000;
+const REQUIRED_VERBS = ['read', 'write'] as const;
+
 abstract class QueueStream<Request extends QueueRequest> implements LongCall {
   protected readonly context: GrpcContext;
   protected readonly call: Call<Request>;
@@ -38,6 +44,11 @@ abstract class QueueStream<Request extends QueueRequest> implements LongCall {
   protected activeAtMs = 0;
   readonly #writer: StreamWriter;
   #isLeaving = false;
+  /** The path of the queue, with its namespace. */
+  #qualifiedPath: string | undefined;
+  /** It is final, because a message that was withheld is not sent later. */
+  #denial: RollcallError | undefined;
+  #stopAccessChecks: Cancel | undefined;
 
   constructor(context: GrpcContext, call: Call<Request>) {
     this.context = context;
@@ -46,6 +57,10 @@ abstract class QueueStream<Request extends QueueRequest> implements LongCall {
     context.longCalls.add(this);
     call.on('data', (request: Request | MalformedRequest) => this.#onRequest(request));
     call.on('cancelled', () => this.#close(call.endedBy));
+    // A removed token also fails authentication, but that status tells the client to keep working.
+    call.prependListener('error', () => {
+      if (!this.#isAllowed()) this.#writer.fail(this.#denial!);
+    });
     call.on('end', () => {
       if (this.#isLeaving) return;
       this.#close('peerClosed');
@@ -66,13 +81,31 @@ abstract class QueueStream<Request extends QueueRequest> implements LongCall {
   protected onClosed(_: 'peerClosed' | 'local'): void {}
 
   fail(error: RollcallError): void {
-    this.#writer.fail(error);
+    this.#writer.fail(this.#isAllowed() ? error : this.#denial!);
     this.#close('local');
   }
 
   protected write(message: Buffer): void {
-    if (this.#writer.unsentBytes() < COORDINATION_UNSENT_BYTES_MAX) this.#writer.write(message);
+    if (!this.#isAllowed()) this.context.deps.defer(() => this.#failIfDenied());
+    else if (this.#writer.unsentBytes() < COORDINATION_UNSENT_BYTES_MAX)
+      this.#writer.write(message);
     else this.fail(new RollcallError('OVERLOADED', 'the client is not reading its responses'));
+  }
+
+  #isAllowed(): boolean {
+    const path = this.#qualifiedPath;
+    if (path === undefined || this.#denial !== undefined) return this.#denial === undefined;
+    const { access } = this.context.service;
+    const { identities } = getPrincipal(this.call);
+    const verb = REQUIRED_VERBS.find((it) => !access.allows(identities, it, path));
+    const reason = verb && access.checkAccess(identities, verb, path);
+    if (reason !== undefined) this.#denial = new RollcallError('DENIED', reason);
+    return reason === undefined;
+  }
+
+  /** The session is left to expire, because the client may work until its lease ends. */
+  #failIfDenied(): void {
+    if (!this.#isAllowed()) this.fail(this.#denial!);
   }
 
   #onRequest(request: Request | MalformedRequest): void {
@@ -107,20 +140,24 @@ abstract class QueueStream<Request extends QueueRequest> implements LongCall {
     if (role instanceof RollcallError) return role;
     const config = parseSessionConfig(lease, getPeerAddress(call));
     if (config instanceof RollcallError) return config;
-    // The queue is read as the member. Creating the node needs the client's own permission.
     const qualifiedPath = qualifyPath(resolveNamespaceRoot(principal), path);
     const denial = context.service.access.checkAccess(principal.identities, 'read', qualifiedPath);
     if (denial !== undefined) return new RollcallError('DENIED', denial);
     const error = startHeartbeats(context, call, first.heartbeatIntervalMs);
     if (error !== undefined) return error;
+    this.#qualifiedPath = qualifiedPath;
+    if (!this.#isAllowed()) return this.#denial;
+    this.#stopAccessChecks = context.ticker.add(ACCESS_CHECK_INTERVAL_MS, () =>
+      this.#failIfDenied(),
+    );
     const value = first.value.length > 0 ? first.value : Buffer.from(config.label);
     const options = { principal, config, renewal: lease!.renewal, path, role, value };
     this.contender = new Contender(context, options, {
       onStatus: (...status) => this.onStatus(...status),
       onRenewed: () => this.onRenewed(),
       onEnd: (error) => {
-        if (error === undefined) this.#writer.end();
-        else this.#writer.fail(error);
+        if (error !== undefined) return this.fail(error);
+        this.#writer.end();
         this.#close('local');
       },
     });
@@ -129,6 +166,7 @@ abstract class QueueStream<Request extends QueueRequest> implements LongCall {
 
   #close(reason: 'peerClosed' | 'local'): void {
     if (!this.context.longCalls.delete(this)) return;
+    this.#stopAccessChecks?.();
     this.contender?.close();
     this.onClosed(reason);
   }
