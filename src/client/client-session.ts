@@ -4,7 +4,7 @@ import { EndSignal } from '../common/lib/async/async-context.js';
 import { RollcallError } from '../common/model/errors.js';
 import type { Connection } from './core/connection.js';
 import { type DeadlineOptions, withDeadline } from './core/deadline.js';
-import { abortedError, clientClosedError } from './core/errors.js';
+import { abortedError, clientClosedError, sessionEndedError } from './core/errors.js';
 import { TreeCalls, type TreeCallsOptions } from './core/node-operations.js';
 import type { ShareListener, ShareStream, ShareTarget } from './core/share-streams.js';
 import { checkOptions } from './core/validate-arguments.js';
@@ -71,6 +71,11 @@ export class ClientSession extends TreeCalls implements api.Session {
   openShare({ path, createRevision }: ShareTarget, listener: ShareListener): ShareStream {
     const target = { path: this.#root.toFullPath(path), createRevision };
     return this.#connection.shares.open(target, listener);
+  }
+
+  /** Makes the session LOST, so that its users stop before `close` deletes its nodes. */
+  abandon(reason: string): void {
+    this.#connection.abandon(sessionEndedError(reason));
   }
 
   async close(): Promise<void> {

@@ -173,6 +173,13 @@ export class Connection {
     return this.endError !== undefined;
   }
 
+  /** Makes the open session LOST. It stays in the cluster until it is closed or expires. */
+  abandon(error: RollcallError): void {
+    if (this.hasEnded()) return;
+    this.sessionManager.giveUp();
+    this.#loseSession(error);
+  }
+
   /** True while an unanswered request to open the session may have registered an instance. */
   get hasFirstRegistration(): boolean {
     return this.#outbox.hasFirstRegistration;

@@ -1,5 +1,5 @@
 /**
- * Closes the sessions that the client has given up as LOST by its own clock. The cluster may still
+ * Closes the sessions that the client has given up as LOST, usually by its clock. The cluster may still
  * have them: it expires none without a quorum, and a new leader grants each a full timeout. Their
  * nodes would keep locks from everyone for that long.
  */

@@ -482,9 +482,14 @@ export class SessionManager {
     const previousState = this.#tracker?.state;
     if (this.#tracker === undefined || previousState === 'LOST') return false;
     const currentState = this.#tracker.tick(nowMs);
-    if (currentState === 'LOST') this.#lost = { id: this.id!, secret: this.#secret! };
+    if (currentState === 'LOST') this.giveUp();
     else this.#publishState(this.#tracker, nowMs);
     return currentState === 'LOST';
+  }
+
+  /** Keeps the open session's ID and secret for `takeLost`. */
+  giveUp(): void {
+    this.#lost = { id: this.id!, secret: this.#secret! };
   }
 
   /** Returns the session if the client has given it up, although the cluster may still have it. */

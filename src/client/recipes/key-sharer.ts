@@ -69,6 +69,9 @@ export class KeySharer implements ShareListener {
   #mustSendFailures = true;
   /** While every message has been rejected, no member has claimed a key for this participant. */
   #rejectedCount = 0;
+  #hasResponse = false;
+  /** True while the client may not release its keys, so that only the end of its session does. */
+  #isDenied = false;
   #cancelRetry: Cancel | undefined;
 
   constructor(options: SharerOptions) {
@@ -136,6 +139,9 @@ export class KeySharer implements ShareListener {
     }
     if (error === undefined) this.#options.authErrors.clear();
     else this.#report(fromErrorDetail(error));
+    this.#hasResponse = true;
+    this.#isDenied = false;
+    if (error?.code === 'DENIED' && this.#grants.size > 0) this.#deny(fromErrorDetail(error));
     this.#finishIfDone();
   }
 
@@ -150,6 +156,7 @@ export class KeySharer implements ShareListener {
       this.onDetached();
       this.#stream.flush();
     });
+    if (error.code === 'DENIED' && this.#hasResponse) this.#deny(error);
     this.#finishIfDone();
   }
 
@@ -199,6 +206,11 @@ export class KeySharer implements ShareListener {
     this.#stream.flush();
   }
 
+  #deny(error: RollcallError): void {
+    this.#isDenied = true;
+    this.#options.node.abort(error);
+  }
+
   #stop(reason: Error, failure?: RollcallError): void {
     if (this.#stopReason === undefined) {
       this.#stopReason = reason;
@@ -211,10 +223,13 @@ export class KeySharer implements ShareListener {
 
   #finishIfDone(): void {
     if (this.#stopReason === undefined || this.#runCount > 0) return;
+    const { node, path } = this.#options;
+    if (this.#isDenied)
+      (node.session as ClientSession).abandon(`this client may no longer use the group ${path}`);
     const isReleased =
       !this.#mustSendOffer && this.#grants.size === 0 && this.#applied === this.#sequence;
     const hasNoKeys = isReleased || this.#rejectedCount === this.#sequence;
-    if (hasNoKeys || this.#options.node.session.signal.aborted) this.#finish?.();
+    if (hasNoKeys || node.session.signal.aborted) this.#finish?.();
   }
 
   #report(error: RollcallError): void {

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../../src/common/rpc/service-definitions.js';
 import { connect } from '../../../support/client/connect.js';
-import { Harness, openDuplexStream } from '../../../support/protocols/grpc/harness.js';
+import { eventually, Harness, openDuplexStream } from '../../../support/protocols/grpc/harness.js';
 
 const { Hold, Participate } = services.Coordination;
 const FORCE = { allowDeregistrations: true };
@@ -86,5 +86,38 @@ test.each([true, false])(
     if (isRenewing) for (const stream of streams) stream.send({ lease: { renewal: 2 } });
     else await harness.time.advance(5_000);
     for (const stream of streams) expect((await stream.end())?.detail?.code).toBe('DENIED');
+  },
+);
+
+test.each([[['read /other', 'write /other']], [['read /', 'write /other']]])(
+  'with only %j, a worker of the SDK passes its keys on, although its client is in another group',
+  async (grants) => {
+    const { access, adminToken, token, connectWith } = await setUp();
+    const events: string[] = [];
+    const worker = connectWith(token);
+    let isOtherRunning = false;
+    void worker.group('/other/group').share(['x'], async ({ stopped }) => {
+      isOtherRunning = true;
+      await stopped;
+      isOtherRunning = false;
+    });
+    const mayReturn = Promise.withResolvers<void>();
+    onTestFinished(() => mayReturn.resolve());
+    void worker.group(GROUP).share(['a', 'b'], async ({ stopped }) => {
+      events.push('starts');
+      await stopped;
+      events.push('stops');
+      await mayReturn.promise;
+      events.push('returns');
+    });
+    await eventually(() => events.length === 2 && isOtherRunning);
+    await access.setRole('app', grants, FORCE);
+    const admin = connectWith(adminToken);
+    void admin.group(GROUP).share(['a', 'b'], () => void events.push('moved'));
+    await eventually(() => events.includes('stops'));
+    await admin.put('/barrier', '');
+    mayReturn.resolve();
+    await eventually(() => events.length === 8 && isOtherRunning);
+    expect(events.slice(-2)).toEqual(['moved', 'moved']);
   },
 );
