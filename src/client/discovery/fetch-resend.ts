@@ -3,10 +3,11 @@
  * That is safe whatever else the process has sent, which a repeat of the whole function is not.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { setImmediate } from 'node:timers/promises';
 import { wasOnlyStreamRefused } from './refused-streams.js';
 
-/** A resend opens a new connection, so a healthy server rarely refuses it too. */
-const RESENDS_MAX = 2;
+/** After these, the function fails, and `run` may repeat it. */
+const RESENDS_MAX = 3;
 
 type FetchArguments = readonly [url: string, init: Readonly<Record<string, unknown>>];
 
@@ -64,6 +65,8 @@ export function fetchWithResends(send: Send, args: readonly unknown[]): Promise<
     } catch (error) {
       if (resendsLeft === 0 || !call.wasUnprocessed(copy) || !wasOnlyStreamRefused(error))
         throw error;
+      // A reload retires all connections at once, so the pool must first read the other GOAWAYs.
+      await setImmediate();
       return sendOnce(copy, new FetchCall(call), resendsLeft - 1);
     }
   };
