@@ -17,6 +17,10 @@ import {
 } from '../../common/model/error-classification.js';
 import { isRollcallError, isTimeout, RollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
+import { recordFailure, wasOnlyStreamRefused } from '../attempts/refused-streams.js';
+import { RequestObserver } from '../attempts/request-observer.js';
+import { TriedInstances } from '../attempts/tried-instances.js';
+import { wasNeverSent } from '../attempts/unsent-proof.js';
 import { onAbort } from '../core/deadline.js';
 import { abortedError } from '../core/errors.js';
 import {
@@ -26,10 +30,6 @@ import {
   checkTimeout,
 } from '../core/validate-arguments.js';
 import type { AcquireOptions, CallResult, PickHandle, RunContext, RunOptions } from '../types.js';
-import { recordFailure, wasOnlyStreamRefused } from './refused-streams.js';
-import { RequestObserver } from './request-observer.js';
-import { TriedInstances } from './tried-instances.js';
-import { wasNeverSent } from './unsent-proof.js';
 
 /**
  * Base delay before retrying a call that failed because this process ran out of file descriptors or

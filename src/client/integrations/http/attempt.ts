@@ -12,7 +12,7 @@ import {
   detectRefusedStreams,
   wasOnlyStreamRefused,
   wasStreamRefused,
-} from '../../discovery/refused-streams.js';
+} from '../../attempts/refused-streams.js';
 import type { CallResult, PickHandle } from '../../index.js';
 import { rewriteLocationHeaders } from './address.js';
 import { ResponseWait } from './response-wait.js';

@@ -11,7 +11,7 @@ import { afterNextPoll } from '../../../common/lib/time/system-clock.js';
 import { validateOptionNames } from '../../../common/model/check-options.js';
 import { IDEMPOTENT_METHODS } from '../../../common/model/error-classification.js';
 import { invalidArgument } from '../../../common/model/errors.js';
-import { dispatchBalanced } from '../../discovery/request-observer.js';
+import { dispatchBalanced } from '../../attempts/request-observer.js';
 import type { Client, Discovery, PickHandle } from '../../index.js';
 import {
   getHttpAddress,

@@ -8,7 +8,7 @@ import {
   wasDenoConnectFailure,
 } from '../../../common/model/error-classification.js';
 import { isTimeout } from '../../../common/model/errors.js';
-import { dispatchBalanced } from '../../discovery/request-observer.js';
+import { dispatchBalanced } from '../../attempts/request-observer.js';
 import type { PickHandle } from '../../index.js';
 import { getHttpAddress, getOrigin } from './address.js';
 import { Attempt, type Handler, RequestControl, validateHandler } from './attempt.js';

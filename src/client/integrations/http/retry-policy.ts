@@ -6,7 +6,7 @@ import {
   wasConnectionBroken,
   wasLastAttempt,
 } from '../../../common/model/error-classification.js';
-import { TriedInstances } from '../../discovery/tried-instances.js';
+import { TriedInstances } from '../../attempts/tried-instances.js';
 import type { Discovery, Instance, PickHandle, PickOptions } from '../../index.js';
 import type { DispatcherOptions } from './options.js';
 

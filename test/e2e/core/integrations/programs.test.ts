@@ -51,7 +51,8 @@ test.each([
     expect(await ended).toEqual([0, null]);
     const loaded = output().split('\n');
     expect(loaded.some((url) => url.includes(`/dist/${entry}/index.js`))).toBe(true);
-    const serverModulePattern = /\/dist\/(client(?!\/integrations)|server|cli)\//;
+    // `run` and the integrations share `attempts`, which loads no other part of the client.
+    const serverModulePattern = /\/dist\/(client(?!\/integrations|\/attempts)|server|cli)\//;
     // `createGrpcTarget` takes part in the shutdown sequence, which does not load the client.
     const needed = entry.endsWith('/grpc')
       ? [

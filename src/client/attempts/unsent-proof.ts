@@ -12,8 +12,8 @@ import {
   wasConnectFailure,
 } from '../../common/model/error-classification.js';
 import type { Instance } from '../../common/model/instance.js';
+import type { RequestObserver } from '../attempts/request-observer.js';
 import { wasStreamRefused } from './refused-streams.js';
-import type { RequestObserver } from './request-observer.js';
 
 export async function wasNeverSent(
   instance: Instance,
