@@ -31,12 +31,14 @@ export interface DrainProcedureOptions {
   readonly reason: string;
   readonly force: boolean;
   readonly dryRun: boolean;
-  /** How long active requests may take to finish before COMMAND. */
+  /** How long the requests that no caller reports may take to finish before COMMAND. */
   readonly delayMs: number;
-  /** How long the instances may take to be healthy after COMMAND. */
+  /** How long the reported requests may take, and the instances to be healthy after COMMAND. */
   readonly waitMs: number;
   /** Drains the selection, and resolves once its callers know. */
   drain(reason: string): Promise<void>;
+  /** Resolves once callers report no more requests on the instances, or after `waitMs`. */
+  waitForRequests(instances: readonly Instance[]): Promise<void>;
 }
 
 /** A suspect has no runner for its checks, so an undrain would not repeat them. */
@@ -94,6 +96,7 @@ export class DrainProcedure {
     const { time } = getCommandDeps();
     note(`waiting ${describeDuration(delayMs)} for active requests to finish`);
     await sleep(time, delayMs);
+    await this.#options.waitForRequests(await this.#selection.readInstances());
     const before = await this.#selection.readInstances();
     const goals = this.#selection.listGoals(before);
     if (!(await this.#isStillDrained())) throw this.#createEndedError();

@@ -18,7 +18,7 @@ import { LOCAL_REGION } from '../common/model/regions.js';
 import type { Delegator } from '../common/model/session.js';
 import { toPlainMessage } from '../common/rpc/protobuf-schema.js';
 import { internalServices, services } from '../common/rpc/service-definitions.js';
-import { createAdminApi, fetchCallStats } from './admin/admin.js';
+import { createAdminApi, fetchActiveRequests, fetchCallStats } from './admin/admin.js';
 import { AdminRpc } from './admin/admin-rpc.js';
 import type {
   AnnounceHostOptions,
@@ -49,6 +49,7 @@ import { type SessionConfig, UnconfirmedSessions } from './core/session.js';
 import type { UnaryResult } from './core/unary-calls.js';
 import { checkOptions, checkServiceWatch, checkSignal } from './core/validate-arguments.js';
 import { TreeWatch, type TreeWatchOptions } from './core/watch.js';
+import { ActiveRequestReporter } from './discovery/active-request-reporter.js';
 import { CallStatsReporter } from './discovery/call-stats-reporter.js';
 import {
   planDeregister,
@@ -136,6 +137,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
    */
   #subsetSeed: number | undefined;
   readonly #callStats: CallStatsReporter;
+  readonly #activeRequests: ActiveRequestReporter;
   readonly #lags: LagReporter;
   readonly #createTimeoutError = (subject: string, cause?: unknown) =>
     waitTimeoutError(subject, this.#context.clientState.disconnectError.value, cause);
@@ -163,6 +165,11 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     this.#callStats = new CallStatsReporter({
       time,
       sendReport: (report) => connection.sendCallReport(report),
+    });
+    this.#activeRequests = new ActiveRequestReporter({
+      time,
+      getStream: () => connection.writableStream,
+      sendReport: (instances) => connection.sendActiveRequests(instances),
     });
     this.#lags = new LagReporter({ time, sendReport: (take) => connection.sendPollReport(take) });
     this.blockingQueries = new BlockingQueries(this.#context);
@@ -362,6 +369,10 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     return this.#callStats.forward(report);
   }
 
+  countActiveRequests(...[instances, options]: Parameters<InternalClient['countActiveRequests']>) {
+    return fetchActiveRequests(this.#adminRpc, instances, options);
+  }
+
   async forwardConsul(
     ...[request, { kind, ...options }]: Parameters<InternalClient['forwardConsul']>
   ) {
@@ -447,6 +458,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
         getUnconfirmedMs: () => this.getUnconfirmedMs(),
         isLoading: () => this.isLoading(),
         calls: this.#callStats,
+        activeRequests: this.#activeRequests,
         watch: (path, signal) => this.#watch(path, { ...watchOptions, scope: 'subtree', signal }),
         read: (name) =>
           this.#inspect(name, filter?.region ? { filter: { region: filter.region } } : {}),
@@ -612,6 +624,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     await this.#registrations.close();
     await diskCacheClosed;
     this.#callStats.close();
+    this.#activeRequests.close();
     this.#lags.close();
     await runCloseHooks(this);
     await this.#context.connection.close();

@@ -6,6 +6,7 @@ import { describeUntil } from '../../common/format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
 import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { LOCAL_ONLY } from '../../common/model/regions.js';
+import { waitForActiveRequests } from '../active-requests.js';
 import { wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { DrainProcedure } from '../drain-procedure.js';
@@ -30,15 +31,16 @@ import {
   parseDurationOrForever,
   parseInstanceNames,
 } from '../option-parsers.js';
-import { printText } from '../output.js';
+import { note, printText } from '../output.js';
 
 const WAIT_MS_DEFAULT = 300_000;
 /** Many servers exit at SIGTERM without finishing their requests. */
 const DELAY_MS_DEFAULT = 5_000;
 
 const HELP = `
-With -- COMMAND: drains, waits until the callers know and for --delay, runs COMMAND, undrains, and returns when the
-instances are UP again. COMMAND must return only after the old server has stopped, as \`systemctl restart\` does.
+With -- COMMAND: drains, waits until the callers know and their requests have ended, runs COMMAND, undrains, and returns
+when the instances are UP again. COMMAND must return only after the old server has stopped, as \`systemctl restart\` does.
+Agents and SDKs report their active requests; those of other callers get --delay. Streams get 30 s more.
 If it fails, the drain stays, and this command exits with its code. If an instance is not UP within --wait, the
 exit code is 124.`;
 
@@ -70,8 +72,16 @@ export function addDrain(program: Command): void {
     )
     .option('--force', "drain a service's last capacity or an unknown host, or replace a drain")
     .dryRun()
-    .duration('--delay <duration>', 'time for active requests before COMMAND', DELAY_MS_DEFAULT)
-    .duration('--wait <duration>', 'time for the instances to be UP after COMMAND', WAIT_MS_DEFAULT)
+    .duration(
+      '--delay <duration>',
+      'minimum time for active requests before COMMAND',
+      DELAY_MS_DEFAULT,
+    )
+    .duration(
+      '--wait <duration>',
+      'maximum time for active requests, and for the instances to be UP after COMMAND',
+      WAIT_MS_DEFAULT,
+    )
     .quickAction((client, names: readonly InstanceName[], options: DrainOptions) => {
       checkSelection(names, options);
       const commandLine = getCommandLine(command);
@@ -132,8 +142,10 @@ async function drainAndRun(
     const impacts = await computeImpact(client, names);
     await waitUntilNotified(Math.max(...impacts.map(({ drainWaitMs }) => drainWaitMs)));
   };
-  const procedure = { commandLine, reason, force, dryRun, delayMs, waitMs, drain };
-  await new DrainProcedure(selection, procedure).run();
+  const waitForRequests = (instances: readonly InstanceName[]) =>
+    waitForActiveRequests(client, instances, { timeoutMs: waitMs, log: note });
+  const procedure = { commandLine, reason, force, dryRun, delayMs, waitMs };
+  await new DrainProcedure(selection, { ...procedure, drain, waitForRequests }).run();
 }
 
 async function drainInstances(

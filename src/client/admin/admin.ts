@@ -5,9 +5,11 @@ import type { InstanceExplanation } from '../../common/catalog/routing.js';
 import { formatToken, validateTokenCharacters } from '../../common/codec/api-token.js';
 import type * as wire from '../../common/gen/index.js';
 import { type AccessMode, type RuleKind, serviceRole } from '../../common/model/access.js';
+import { type ActiveRequests, sumActiveRequests } from '../../common/model/active-requests.js';
 import { check } from '../../common/model/check-options.js';
 import { ignoreErrorCodes, invalidArgument } from '../../common/model/errors.js';
 import type { RememberedSuspect } from '../../common/model/instance.js';
+import { ACTIVE_REPORT_ROWS_MAX } from '../../common/model/limits.js';
 import { findTokenNamespace, normalizeNamespace } from '../../common/model/namespace.js';
 import { ROOT } from '../../common/model/path.js';
 import { decodeClusterEvent } from '../../common/rpc/cluster-events.js';
@@ -375,6 +377,23 @@ export async function fetchCallStats(
     reports: response.reports.map(fromSplitTrafficMessage),
     deniedReports: response.deniedReports,
   };
+}
+
+/** Fetches the number of requests that all clients have reported as active on some instances. */
+export async function fetchActiveRequests(
+  rpc: AdminRpc,
+  names: readonly wire.InstanceName[],
+  options: api.CallOptions,
+): Promise<ActiveRequests> {
+  const readOptions = { ...options, memberMsMax: CALL_STATS_TIMEOUT_MS };
+  const pages: ActiveRequests[] = [];
+  for (let start = 0; start < names.length; start += ACTIVE_REPORT_ROWS_MAX) {
+    const instances = names
+      .slice(start, start + ACTIVE_REPORT_ROWS_MAX)
+      .map(({ service, id }) => ({ service, id }));
+    pages.push(await rpc.read(services.Cluster.ActiveRequests, { instances }, readOptions));
+  }
+  return { ...sumActiveRequests(pages), isPartial: pages.some(({ isPartial }) => isPartial) };
 }
 
 function toCallStats({ requests, failures, medianMs, p99Ms, maxMs, times }: wire.TrafficRow) {

@@ -1,6 +1,7 @@
 /** The part of the client that only the agent and the importer use. The package does not export it. */
 
 import type { ForwardConsulRequest, ForwardConsulResponse } from '../../common/gen/agent.js';
+import type { ActiveRequests } from '../../common/model/active-requests.js';
 import type { AgentReport } from '../../common/model/agent-problems.js';
 import type { ServiceReport } from '../../common/model/call-stats.js';
 import type { RollcallError } from '../../common/model/errors.js';
@@ -87,6 +88,11 @@ export interface InternalClient extends Client {
    * waiting to be reported.
    */
   forwardCalls(report: ServiceReport): boolean;
+  /** Counts the requests that all callers still have in flight on instances that get no new ones. */
+  countActiveRequests(
+    instances: readonly { readonly service: string; readonly id: string }[],
+    options: CallOptions,
+  ): Promise<ActiveRequests>;
   /** Sends a Consul request that does not block. `kind` says whether it is safe to retry. */
   forwardConsul(
     request: ForwardConsulRequest,

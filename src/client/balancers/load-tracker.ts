@@ -6,6 +6,7 @@
 
 import { isSameServer, type ListDiff } from '../../common/catalog/list-diff.js';
 import type { CallTimes } from '../../common/lib/latency-histogram.js';
+import type { InstanceRequests } from '../../common/model/active-requests.js';
 import type { Instance } from '../../common/model/instance.js';
 import { FAILURE_PENALTY_COMPARISONS_MAX, FAILURE_PENALTY_MS_MAX } from './limits.js';
 
@@ -64,6 +65,14 @@ export class LoadTracker {
 
   getOrCreate(id: string): Load {
     return this.#byId.getOrInsertComputed(id, () => new Load());
+  }
+
+  /** Lists the removed instances that still have in-flight requests. */
+  listDepartedRequests(): readonly Omit<InstanceRequests, 'service'>[] {
+    return [...this.#departedIds].flatMap((id) => {
+      const load = this.#byId.get(id);
+      return load?.active ? { id, requests: load.active, responding: load.responding } : [];
+    });
   }
 
   resetCallStats(): void {

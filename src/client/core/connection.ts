@@ -216,6 +216,16 @@ export class Connection {
     if (polls.length > 0) this.#stream.send({ operations: [], polls });
   }
 
+  /** Identifies the stream, if it is established and has no backpressure. */
+  get writableStream(): object | undefined {
+    return this.#stream.canSend ? this.#stream.establishedStream : undefined;
+  }
+
+  /** Sends a report of active requests. There must be a `writableStream`. */
+  sendActiveRequests(instances: readonly wire.InstanceRequests[]): void {
+    this.#stream.send({ operations: [], activeRequests: { instances } });
+  }
+
   describe() {
     const session = this.sessionManager.describe(
       this.#time.nowMs(),

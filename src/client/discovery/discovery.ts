@@ -28,6 +28,7 @@ import {
   checkTimeout,
 } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
+import type { ActiveRequestReporter, ActiveRequestSource } from './active-request-reporter.js';
 import { checkBalancingOptions, resolveBalancingConfig } from './balancing-config.js';
 import type { CallStatsEntry, CallStatsReporter } from './call-stats-reporter.js';
 import { LoadBalancer } from './load-balancer.js';
@@ -41,6 +42,7 @@ export interface DiscoveryDeps extends ServiceCacheDeps {
   readonly zone: string;
   readonly getSubsetSeed: () => number;
   readonly calls: Pick<CallStatsReporter, 'track' | 'reportSoon'>;
+  readonly activeRequests: Pick<ActiveRequestReporter, 'track'>;
   onClosed(discovery: api.Discovery): void;
   /** Returns whether large data is arriving, which may include the first list. */
   isLoading(): boolean;
@@ -62,6 +64,8 @@ export class ServiceDiscovery implements api.Discovery {
    * lazy, because many applications watch a service without ever picking an instance.
    */
   #isBalancerOutdated = false;
+  readonly #listActiveRequests: ActiveRequestSource = () =>
+    this.#currentBalancer.listDepartedRequests();
 
   constructor(deps: DiscoveryDeps, service: string, options: api.DiscoverOptions) {
     checkBalancingOptions(options);
@@ -89,6 +93,7 @@ export class ServiceDiscovery implements api.Discovery {
       onSettings: (settings) => this.#applySettings(settings),
       onInstances: () => {
         this.#isBalancerOutdated = true;
+        if (this.#balancer.hasRequestsInFlight) deps.activeRequests.track(this.#listActiveRequests);
       },
       onEnd: () => this.#onCacheClosed(),
     });

@@ -17,6 +17,7 @@ import {
 import { LruCache } from '../../common/lib/collections/lru-cache.js';
 import type { Random, Time } from '../../common/lib/environment.js';
 import { CallTimes } from '../../common/lib/latency-histogram.js';
+import type { InstanceRequests } from '../../common/model/active-requests.js';
 import { PICK_KINDS_MAX } from '../../common/model/client-limits.js';
 import {
   appendResourceLimitHint,
@@ -153,6 +154,16 @@ export class LoadBalancer {
     if (this.#health.version !== this.#healthVersion) this.#invalidatePickers();
     this.#subset ??= this.#getSubsetInstances();
     return this.#subset;
+  }
+
+  get hasRequestsInFlight(): boolean {
+    return this.#health.inFlightCount > 0;
+  }
+
+  /** Lists the requests in flight on the instances that can no longer be picked. */
+  listDepartedRequests(): readonly InstanceRequests[] {
+    const { service } = this.#deps;
+    return this.#candidates.loads.listDepartedRequests().map((row) => ({ service, ...row }));
   }
 
   avoid(id: string): Disposable {

@@ -103,6 +103,10 @@ export class HealthTracker {
     this.#reconfigureServiceBreaker();
   }
 
+  get inFlightCount(): number {
+    return this.#inFlight;
+  }
+
   get serviceBreaker(): BreakerState {
     return this.#serviceBreaker?.state ?? 'CLOSED';
   }

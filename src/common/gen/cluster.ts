@@ -1,7 +1,12 @@
 /** Generated from proto/rollcall/v1/cluster.proto by scripts/proto.mjs: do not edit. */
 import type { Method } from '../rpc/message-types.js';
 import type { ErrorDetail } from './errors.js';
-import type { TrafficRequest, TrafficResponse } from './traffic.js';
+import type {
+  ActiveRequestsRequest,
+  ActiveRequestsResponse,
+  TrafficRequest,
+  TrafficResponse,
+} from './traffic.js';
 import type { Heartbeat } from './tree.js';
 
 export type Cluster = {
@@ -26,6 +31,11 @@ export type Cluster = {
    * that the caller may read.
    */
   readonly Traffic: Method<TrafficRequest, TrafficResponse>;
+  /**
+   * Counts the requests that SDKs and agents still have in flight on instances that get no new ones.
+   * Includes only instances that the caller may read.
+   */
+  readonly ActiveRequests: Method<ActiveRequestsRequest, ActiveRequestsResponse>;
   /**
    * Runs diagnostics on the responding member: its process, its host and its connectivity to other
    * members. Writes a few kilobytes to disk and takes up to two seconds.
@@ -632,7 +642,7 @@ export interface ForwardToMemberRequest {
   readonly member: string;
   /**
    * The Cluster method to call. It must be one that each member serves locally: Status, Members,
-   * Events, Subscribers, Traffic, Diagnose, SlowRequests or LargestNodes.
+   * Events, Subscribers, Traffic, ActiveRequests, Diagnose, SlowRequests or LargestNodes.
    */
   readonly method: string;
   /** The serialized request message of that method. */

@@ -23,6 +23,9 @@ export * from './tree.js';
 export interface Messages {
   AccessRule: access.AccessRule;
   AclEntry: tree.AclEntry;
+  ActiveRequestReport: traffic.ActiveRequestReport;
+  ActiveRequestsRequest: traffic.ActiveRequestsRequest;
+  ActiveRequestsResponse: traffic.ActiveRequestsResponse;
   AddRegionRequest: catalog.AddRegionRequest;
   AddRegionResponse: catalog.AddRegionResponse;
   AdvanceCountersRequest: tree.AdvanceCountersRequest;
@@ -107,6 +110,8 @@ export interface Messages {
   InstanceExplanation: catalog.InstanceExplanation;
   InstanceFilter: catalog.InstanceFilter;
   InstanceHealth: tree.InstanceHealth;
+  InstanceName: traffic.InstanceName;
+  InstanceRequests: traffic.InstanceRequests;
   InstanceSnapshot: catalog.InstanceSnapshot;
   InstancesRequest: catalog.InstancesRequest;
   InstancesResponse: catalog.InstancesResponse;

@@ -14,7 +14,7 @@ import type {
 } from './catalog.js';
 import type { ShareRequest, ShareResponse } from './coordination.js';
 import type { ErrorDetail } from './errors.js';
-import type { CallReport } from './traffic.js';
+import type { ActiveRequestReport, CallReport } from './traffic.js';
 import type {
   CreateRequest,
   CreateResponse,
@@ -248,6 +248,11 @@ export interface StreamRequest {
    * A closed stream then says nothing about them: if the session expires, they become suspects.
    */
   readonly outlivesClient: boolean;
+  /**
+   * Requests that a drain waits for. Sent when they change, at most ten times a second. There is no
+   * response: the member ignores instances that do not exist or that the client may not read.
+   */
+  readonly activeRequests: ActiveRequestReport | undefined;
 }
 
 export interface PollInterval {

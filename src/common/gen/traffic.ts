@@ -57,6 +57,44 @@ export interface CallReport {
   readonly services: readonly ServiceCalls[];
 }
 
+/** The requests that a client has in flight on one instance. */
+export interface InstanceRequests {
+  readonly service: string;
+  readonly id: string;
+  readonly requests: number;
+  /** Number of those requests whose response has begun, such as streams. */
+  readonly responding: number;
+}
+
+/**
+ * All requests that a client has in flight on instances that it no longer picks. A report replaces
+ * the previous one of its stream, and expires after 10 seconds.
+ */
+export interface ActiveRequestReport {
+  /** At most 1000. */
+  readonly instances: readonly InstanceRequests[];
+}
+
+export interface InstanceName {
+  readonly service: string;
+  readonly id: string;
+}
+
+export interface ActiveRequestsRequest {
+  /** At most 1000. */
+  readonly instances: readonly InstanceName[];
+  /** If true, counts only the requests reported to the responding member. */
+  readonly localOnly: boolean;
+}
+
+export interface ActiveRequestsResponse {
+  readonly requests: number;
+  /** Number of those requests whose response has begun, such as streams. */
+  readonly responding: number;
+  /** True if reports may be missing, because a member did not respond or has just started. */
+  readonly isPartial: boolean;
+}
+
 export interface TrafficRequest {
   /** Service to report on. If empty, the response has one row for each service. */
   readonly service: string;

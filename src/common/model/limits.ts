@@ -265,6 +265,12 @@ export const SLOW_REQUEST_MS = 20;
  * keeps the traffic low.
  */
 export const CALL_REPORT_MS = 10_000;
+/** Minimum time between two reports of active requests. It is well below the shortest drain wait. */
+export const ACTIVE_REPORT_GAP_MS = 100;
+/** How long a report of active requests counts. A caller replaces a frozen member in half that time. */
+export const ACTIVE_REPORT_TTL_MS = 10_000;
+/** Maximum number of instances in a report or a query of active requests: those of a large host. */
+export const ACTIVE_REPORT_ROWS_MAX = 1_000;
 /**
  * Maximum burst of early call statistics reports, which a client sends when the new version of a
  * traffic split fails. The sustained rate stays that of regular reports, because thousands of

@@ -6,6 +6,7 @@
 
 import type * as wire from '../../common/gen/index.js';
 import { CallTimes, NO_CALLS } from '../../common/lib/latency-histogram.js';
+import { sumActiveRequests } from '../../common/model/active-requests.js';
 import {
   type CallStatsResponse,
   type CallStatsRow,
@@ -17,6 +18,7 @@ import {
 } from '../../common/model/call-stats.js';
 import { invalidArgument, type RollcallError } from '../../common/model/errors.js';
 import {
+  ACTIVE_REPORT_ROWS_MAX,
   CALLS_INSTANCE_MINUTES,
   CALLS_MINUTES,
   CALLS_ROWS_MAX,
@@ -50,10 +52,9 @@ export async function getCallStats(
     name: 'Traffic',
     request: { service: name, minutes, trendsUntil, localOnly: true },
   } as const;
-  const fanOutTimeoutMs = Math.min(FAN_OUT_MS_MAX, timeoutMs / 2 || FAN_OUT_MS_MAX);
   const { responses, unreachableMembers } = await fanOutToMembers(service, fanOutRequest, {
     principal,
-    timeoutMs: fanOutTimeoutMs,
+    timeoutMs: getFanOutTimeoutMs(timeoutMs),
   });
   const sum = mergeCallPages([page, ...responses.map(fromTrafficResponse)]);
   return {
@@ -63,6 +64,29 @@ export async function getCallStats(
       ...responses.flatMap(({ incompleteMembers }) => incompleteMembers),
     ],
   };
+}
+
+export async function countActiveRequests(
+  { instances, localOnly }: wire.ActiveRequestsRequest,
+  { service }: { readonly service: MemberApi },
+  { principal, timeoutMs }: RequestContext,
+): Promise<Outgoing<wire.ActiveRequestsResponse> | RollcallError> {
+  if (instances.length > ACTIVE_REPORT_ROWS_MAX)
+    return invalidArgument(`instances must have at most ${ACTIVE_REPORT_ROWS_MAX} entries`);
+  const own = service.countActiveRequests(instances, principal);
+  if (localOnly) return own;
+  const { responses, unreachableMembers } = await fanOutToMembers(
+    service,
+    { name: 'ActiveRequests', request: { instances, localOnly: true } },
+    { principal, timeoutMs: getFanOutTimeoutMs(timeoutMs) },
+  );
+  const parts = [own, ...responses];
+  const isPartial = unreachableMembers.length > 0 || parts.some((part) => part.isPartial);
+  return { ...sumActiveRequests(parts), isPartial };
+}
+
+function getFanOutTimeoutMs(clientTimeoutMs: number): number {
+  return Math.min(FAN_OUT_MS_MAX, clientTimeoutMs / 2 || FAN_OUT_MS_MAX);
 }
 
 function fromTrafficResponse(response: wire.TrafficResponse): CallStatsResponse {

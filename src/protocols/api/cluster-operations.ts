@@ -20,7 +20,7 @@ export const UTF8_BYTES_PER_CHAR_MAX = 3;
  */
 type MemberLocalMethod =
   | ('Status' | 'Members' | 'Events' | 'Subscribers' | 'Traffic' | 'SlowRequests' | 'LargestNodes')
-  | ('Diagnose' | 'ForwardToMember' | 'ChangeMember' | 'Backup');
+  | ('ActiveRequests' | 'Diagnose' | 'ForwardToMember' | 'ChangeMember' | 'Backup');
 
 export const CLUSTER_OPERATIONS: OperationsOf<wire.Services['Cluster'], MemberLocalMethod> = {
   Audit: readOperation(

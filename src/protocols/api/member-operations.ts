@@ -16,7 +16,7 @@ import { ROOT } from '../../common/model/path.js';
 import type { Method, Outgoing } from '../../common/rpc/message-types.js';
 import { toWireMs } from '../../common/rpc/proto-conversions.js';
 import type { MemberApi, MemberDiagnosticsProvider } from '../../server/member/member-api.js';
-import { getCallStats } from './call-stats.js';
+import { countActiveRequests, getCallStats } from './call-stats.js';
 import { type CLUSTER_OPERATIONS, UTF8_BYTES_PER_CHAR_MAX } from './cluster-operations.js';
 import { LARGEST_NODES_MAX } from './limits.js';
 import type { Principal, RequestContext } from './member-fanout.js';
@@ -141,6 +141,7 @@ export const MEMBER_OPERATIONS: MemberOperations<
     },
   },
   Traffic: { requires: 'anyRole', handle: getCallStats },
+  ActiveRequests: { requires: 'anyRole', handle: countActiveRequests },
   SlowRequests: {
     requires: 'operate',
     handle: ({ since }, member) => {

@@ -155,6 +155,8 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
     trackSubscriber: ({ identities }, getStatus) =>
       service.trackSubscriber({ identities, namespace }, getStatus),
     traffic: (request, { identities }) => service.traffic(request, { identities, namespace }),
+    countActiveRequests: (request, { identities }) =>
+      service.countActiveRequests(request, { identities, namespace }),
     serviceHistory: (name, { identities }) =>
       service.serviceHistory(name, { identities, namespace }),
     timeline: (...args) => service.timeline(...args),

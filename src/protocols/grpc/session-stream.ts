@@ -170,6 +170,8 @@ export class SessionStream extends AttachedCall {
     if (error !== undefined) return this.fail(error);
     if (frame.touch > 0) requests.push({ type: 'touch', number: frame.touch });
     if (frame.calls !== undefined) requests.push({ type: 'calls', services: frame.calls.services });
+    if (frame.activeRequests !== undefined)
+      requests.push({ type: 'activeRequests', instances: frame.activeRequests.instances });
     if (frame.polls.length > 0) requests.push({ type: 'polls', polls: frame.polls });
     this.context.metrics.inFlight(this.#pending.size - previousPendingCount);
     this.attachment.submit(requests);

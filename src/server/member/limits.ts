@@ -255,6 +255,13 @@ export const SLOW_REQUESTS_PER_MINUTE = 5;
  * members are unreachable.
  */
 export const CALLS_PER_REPORT_MAX = 1_000_000_000;
+/** Maximum burst of reports of active requests on one connection. Delayed ones arrive together. */
+export const ACTIVE_REPORT_BURST = 16;
+/**
+ * Maximum number of pairs of a caller and an instance with active requests, which take about 10 MB.
+ * That is 1,000 callers that are each busy on 50 draining instances.
+ */
+export const ACTIVE_REQUEST_ROWS_MAX = 50_000;
 /**
  * The share of the budget for call statistics that one minute may take. The rows that arrive last,
  * and are dropped, belong to the least-called instances.

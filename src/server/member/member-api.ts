@@ -17,6 +17,7 @@ import type {
   TokenRule,
   Verb,
 } from '../../common/model/access.js';
+import type { ActiveRequests, InstanceRequests } from '../../common/model/active-requests.js';
 import type {
   CallStatsQuery,
   MemberCallStats,
@@ -105,6 +106,11 @@ export interface MemberApi {
     request: CallStatsQuery,
     principal: Pick<AttachOptions, 'identities' | 'namespace'>,
   ): MemberCallStats;
+  /** Counts the active requests reported to this member, on instances that the principal may read. */
+  countActiveRequests(
+    instances: readonly Pick<InstanceRequests, 'service' | 'id'>[],
+    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
+  ): ActiveRequests;
   /**
    * Returns how a service in the principal's namespace changed in the last hour. It does not check
    * that the principal may read the service.
@@ -482,6 +488,12 @@ export interface CallsReport {
   readonly services: readonly ServiceReport[];
 }
 
+/** The client's requests on instances that it no longer picks. It gets no response. */
+export interface ActiveRequestReport {
+  readonly type: 'activeRequests';
+  readonly instances: readonly InstanceRequests[];
+}
+
 /**
  * The lags of the readers behind a client, such as an agent. It gets no response, and invalid entries
  * are ignored.
@@ -531,6 +543,7 @@ export type Request =
   | LabelRequest
   | CheckHeartbeatRequest
   | CallsReport
+  | ActiveRequestReport
   | PollsReport
   | WatchStart
   | WatchEnd;

@@ -281,6 +281,9 @@ export class Member implements MemberApi, TransportHandler {
 
   traffic: MemberApi['traffic'] = (...args) => this.core.parts.clients.calls.read(...args);
 
+  countActiveRequests: MemberApi['countActiveRequests'] = (...args) =>
+    this.core.parts.clients.activeRequests.count(...args);
+
   get regions(): MemberApi['regions'] {
     return this.core.parts.state.tree.regions;
   }

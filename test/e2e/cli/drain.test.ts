@@ -1,6 +1,7 @@
 /** Tests `rollcall drain TARGET -- COMMAND`. */
 import { describe, expect, test } from 'vitest';
 import { UsageError } from '../../../src/cli/errors.js';
+import { ACTIVE_REPORT_TTL_MS } from '../../../src/common/model/limits.js';
 import { setUp, WAIT } from '../../support/cli/drain.js';
 
 describe.each(['web/a', '--host host1'])('`drain %s -- COMMAND`', (target) => {
@@ -29,6 +30,23 @@ describe.each(['web/a', '--host host1'])('`drain %s -- COMMAND`', (target) => {
     server.held[0]!.end();
     await done;
     expect(await readState()).toBe('UP');
+  });
+
+  test('runs COMMAND only after the request that a caller has on the instance', async () => {
+    const { harness, client, server, register, cli, run, command } = await setUp();
+    await register();
+    await harness.time.advance(ACTIVE_REPORT_TTL_MS);
+    const web = await client.discover('web').ready({ min: 2 });
+    using _other = web.acquire({ exclude: ['a'] });
+    const request = web.acquire({ exclude: ['b'] });
+    const steps: string[] = [];
+    server.onCommand = async () => void steps.push('command');
+    const done = run(`drain ${target} --`, ...command);
+    await expect.poll(() => cli.printed, WAIT).toContain('waiting for 1 active request');
+    steps.push('response');
+    request.report('ok');
+    await done;
+    expect(steps).toEqual(['response', 'command']);
   });
 
   test('keeps the drain if COMMAND fails, and lifts it when it is repeated', async () => {

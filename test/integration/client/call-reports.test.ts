@@ -3,11 +3,15 @@
  * reports to only one member.
  */
 
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import type { InternalClient } from '../../../src/client/api/internal.js';
 import type { Client, Traffic } from '../../../src/client/index.js';
 import { writeRelease } from '../../support/builders/release.js';
 import { connect } from '../../support/client/connect.js';
 import { startTestCluster, type TestCluster } from '../../support/clusters/in-process.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+
+const WAIT = { timeout: WAIT_TIMEOUT_MS, interval: 10 };
 
 let cluster: TestCluster;
 let client: Client;
@@ -84,4 +88,23 @@ test("HTTP statuses returned from `discovery.run` are counted in the traffic spl
     .toMatchObject([
       { new: { requests: 5, failures: 1, clientErrors: 3, times: { maxUs: 1_500_000 } } },
     ]);
+});
+
+test('any member counts the requests that the callers of all members have on a drained instance', async () => {
+  for (const id of ['a', 'b'])
+    await client.register('slow', { address: '127.0.0.1', port: 81 }, { id });
+  const picks = await Promise.all(
+    cluster.members.map(async ({ endpoint }) => {
+      const caller = connect(endpoint, { tls: false, learnMembers: false });
+      onTestFinished(() => caller.close());
+      return (await caller.discover('slow').ready({ min: 2 })).acquire({ exclude: ['b'] });
+    }),
+  );
+  const count = () =>
+    (client as InternalClient).countActiveRequests([{ service: 'slow', id: 'a' }], {});
+  picks[0]!.markResponded();
+  await client.admin.drain('slow', 'a');
+  await expect.poll(count, WAIT).toMatchObject({ requests: 3, responding: 1 });
+  for (const pick of picks) pick.report('cancelled');
+  await expect.poll(count, WAIT).toMatchObject({ requests: 0, responding: 0 });
 });

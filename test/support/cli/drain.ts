@@ -80,6 +80,7 @@ export async function setUp() {
   const script = `require('http').get('http://127.0.0.1:${port}/command', () => process.exit())`;
   const command = [process.execPath, '-e', script];
   return {
+    harness,
     client,
     server,
     port,

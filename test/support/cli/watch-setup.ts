@@ -35,6 +35,7 @@ export function startWatchService(service: string) {
     onClosed: ignore,
     zone: '',
     calls: { track: ignore, reportSoon: ignore },
+    activeRequests: { track: ignore },
     log: NOOP_LOGGER,
     createTimeoutError: (message) => new RollcallError('TIMEOUT', message),
   };

@@ -84,6 +84,7 @@ const MESSAGE_FIELDS: Readonly<Record<string, (target: Target) => object>> = {
   SetSplitRequest: () => ({ version: 'version=8', weight: 0 }),
   ChangeRolloutRequest: () => ({ requireRollout: { version: 'version=7' }, force: false }),
   TransactRequest: ({ path }) => ({ operations: [{ set: { path } }] }),
+  ActiveRequestsRequest: ({ service, id }) => ({ instances: [{ service, id }] }),
   PreviewDrainRequest: () => ({ service: '', ids: [] }),
   EventsRequest: ({ id }) => ({ instance: '', find: id }),
   ExplainRequest: () => ({ identities: ['token:victim'], verb: 'read' }),

@@ -48,6 +48,7 @@ function setUp(filter?: InstanceFilter, signal?: AbortSignal) {
     onClosed: () => undefined,
     zone: '',
     calls: { track: () => {}, reportSoon: () => {} },
+    activeRequests: { track: () => {} },
     log: NOOP_LOGGER,
     createTimeoutError: (message: string) => new RollcallError('TIMEOUT', message),
   };

@@ -26,6 +26,7 @@ function setUpStalled() {
     zone: '',
     getSubsetSeed: () => 0,
     calls: { track: ignore, reportSoon: ignore },
+    activeRequests: { track: ignore },
     log: NOOP_LOGGER,
     watch: (path: string) => new TreeWatch(watches, path, { scope: 'subtree' }),
     read: () => new Promise<never>(ignore),

@@ -11,6 +11,7 @@ import type { Clock } from '../../../common/lib/environment.js';
 import type { MemberId } from '../../../common/model/id-types.js';
 import { qualifyPath } from '../../../common/model/namespace.js';
 import type { State } from '../../state/state-machine.js';
+import { ActiveRequestStore } from '../call-stats/active-requests.js';
 import { CallStatsStore } from '../call-stats/call-stats.js';
 import { ClusterCallCounts } from '../call-stats/cluster-call-counts.js';
 import type { InstanceCounts } from '../indexes/instance-counts.js';
@@ -96,7 +97,7 @@ export function createClientSubsystem(
   const polls = new PollReports({ ...deps, ...catalogViews, authorizer });
   const handshakes = new HandshakeQueue(deps.overload);
   const intakeDeps = { ...deps, ...sharedComponents, authzPrecheck, ticker, polls, handshakes };
-  const requestAdmission = new RequestAdmission(intakeDeps, tuning);
+  const requestAdmission = new RequestAdmission({ ...intakeDeps, ...catalogViews }, tuning);
   return {
     ...sharedComponents,
     ...catalogViews,
@@ -155,13 +156,14 @@ function createCatalogViews(
 ) {
   const { state, clock, counts } = deps;
   const calls = new CallStatsStore({ state, authorizer, clock }, tuning.callStatsBytesMax);
+  const activeRequests = new ActiveRequestStore({ state, authorizer, clock });
   const callCounts = new ClusterCallCounts({ ...deps, calls });
   const healthOf = createHealthReader({ counts, callCounts, clock });
   const drainWaits = new DrainWaits(clock, (root, service) => {
     const node = state.tree.get(qualifyPath(root, servicePath(service)));
     return decodeServiceNode(node?.data).fields;
   });
-  return { healthOf, calls, callCounts, drainWaits };
+  return { healthOf, calls, activeRequests, callCounts, drainWaits };
 }
 
 /** The components that keep state for each connection. */

@@ -33,6 +33,7 @@ import {
 import { qualifyPath, toNamespaceName } from '../../../common/model/namespace.js';
 import { ROOT, validatePath } from '../../../common/model/path.js';
 import type { State } from '../../state/state-machine.js';
+import type { ActiveRequestStore } from '../call-stats/active-requests.js';
 import type { CallStatsStore } from '../call-stats/call-stats.js';
 import { AUTHZ_PRECHECK_BYTES_MIN, HANDSHAKE_RETRY_AFTER_MS, POINT_READS_MAX } from '../limits.js';
 import type {
@@ -80,6 +81,7 @@ export interface RequestAdmissionDeps {
   readonly watches: WatchHub;
   readonly ticker: { onTouchAcked(connection: ClientConnection): void };
   readonly calls: Pick<CallStatsStore, 'recordReport'>;
+  readonly activeRequests: Pick<ActiveRequestStore, 'record'>;
   readonly polls: Pick<PollReports, 'record'>;
   readonly authorizer: Pick<ReadAuthorizer, 'checkNamespaceAccess' | 'isOperator'>;
   readonly authzPrecheck: AuthzPrecheck;
@@ -164,6 +166,8 @@ export class RequestAdmission {
           request.services,
           getCallerName({ label: connection.label, identities: connection.binding.identities }),
         );
+      case 'activeRequests':
+        return this.#deps.activeRequests.record(connection, request.instances);
       case 'polls':
         return this.#deps.polls.record(connection, request);
       case 'watch':
