@@ -37,6 +37,8 @@ export interface ClaimOptions {
   readonly static: boolean;
   /** Returns the IDs to try in order, starting with `id`. Unset if the caller specified the ID. */
   readonly generateIds?: ((spec: InstanceSpec) => readonly string[]) | undefined;
+  /** Reserves the ID within the client. Returns false if it must try its next generated ID. */
+  readonly reserveId?: ((spec: InstanceSpec) => boolean) | undefined;
   /** Set if the session may have inherited the instance from an earlier process. */
   readonly resumableSession?: ResumableSession | undefined;
 }
@@ -101,6 +103,8 @@ export class IdClaim {
     for (let remainingIds = this.alternativeIdCount; ; remainingIds--) {
       const spec = { ...write.spec, id: this.id };
       try {
+        if (this.options.reserveId?.(spec) === false)
+          throw new RollcallError('ID_IN_USE', `this client already uses the ID ${spec.id}`);
         const result = await this.#adoptOrRegister(connection, { ...write, spec }, getOptions);
         this.mayBeRegistered = false;
         this.replacement = undefined;

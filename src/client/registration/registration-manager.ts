@@ -27,6 +27,7 @@ import type { HostNetwork } from './address/host-network.js';
 import { checkMaintenanceReason, parseCheckResults } from './desired-state.js';
 import { HostAnnouncer } from './host-announcer.js';
 import type { ClaimOptions } from './id-claim.js';
+import { IdReservations } from './id-reservations.js';
 import type { PeriodicChecks } from './periodic-checks.js';
 import { type RegistrationDeps, ServiceRegistration } from './registration.js';
 import { generateIds, type ResolvedTarget, resolveTarget } from './resolve-target.js';
@@ -59,6 +60,7 @@ export class Registrations {
   readonly #pool: SessionPool | ResumableSession;
   readonly #addressDetector: AddressDetector;
   readonly #registrations = new Set<ServiceRegistration>();
+  readonly #idReservations = new IdReservations();
   readonly #shutdowns: ShutdownManager;
   readonly #warnedCauses = new Set<string>();
 
@@ -118,10 +120,12 @@ export class Registrations {
     const isStarting = monitor?.state === 'STARTING' && target.fields.state === 'UP';
     const fields = isStarting ? { ...target.fields, state: 'STARTING' as const } : target.fields;
     const { maintenance, isHostMaintenance, protocolData, registeredAt, retry, signal } = options;
-    const registration = new ServiceRegistration(
+    const reserveId: ClaimOptions['reserveId'] = (spec) =>
+      this.#idReservations.reserve(registration, spec, options.id === undefined);
+    const registration: ServiceRegistration = new ServiceRegistration(
       this.#createRegistrationDeps(options, target),
       { fields, checks, maintenance, isHostMaintenance, protocolData, registeredAt },
-      this.#createClaimOptions(service, options, target),
+      { ...this.#createClaimOptions(service, options, target), reserveId },
     );
     this.#registrations.add(registration);
     this.#shutdowns.add(registration, target, options, monitor);
@@ -290,6 +294,7 @@ export class Registrations {
       onEnding: this.#shutdowns.remove,
       onEnded: (registration) => {
         this.#registrations.delete(registration);
+        this.#idReservations.release(registration);
         // Close the idle stream after the last registration, so that it does not keep a stopping
         // server's process alive.
         if (this.#registrations.size === 0) clientConnection.closeIfIdle();

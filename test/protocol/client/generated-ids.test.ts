@@ -77,3 +77,51 @@ test('an explicit id that is in use is rejected, naming the current instance and
   await expect(attempt).rejects.toThrow(/20\d\d-\S*Z/);
   expect(await ids()).toEqual(['blue']);
 });
+
+test.each([{}, { takeover: true }, { static: true }])(
+  'servers with one port that a client registers at once are all listed, each under its own id (%j)',
+  async (options) => {
+    const { firstClient, ids } = await setUp();
+    const addresses = Array.from({ length: 20 }, (_, i) => `10.0.0.${i + 1}`);
+    const registrations = await Promise.all(
+      addresses.map((address) => firstClient.register('s', endpointAt(address), options)),
+    );
+    const expected = [DEFAULT_ID, ...addresses.slice(1).map((address) => `${address}-8080`)];
+    expect(registrations.map(({ id }) => id)).toEqual(expected);
+    expect(await ids()).toEqual(expected);
+  },
+);
+
+test.each([
+  ['generated', {}],
+  ['explicit', { id: DEFAULT_ID }],
+])('a later server of the same client leaves the %s id of the first alone', async (_, options) => {
+  const { firstClient, ids } = await setUp();
+  const first = await firstClient.register('s', endpointAt(A), options);
+  const second = await firstClient.register('s', endpointAt(B));
+  expect([first.id, second.id]).toEqual([DEFAULT_ID, `${B}-8080`]);
+  expect(await ids()).toEqual([DEFAULT_ID, `${B}-8080`]);
+});
+
+test('a server that has changed its address keeps its id when the client registers the old address', async () => {
+  const { firstClient, ids } = await setUp();
+  const first = await firstClient.register('s', endpointAt(A));
+  await first.set({ address: B });
+  await firstClient.register('s', endpointAt(A));
+  expect(await ids()).toEqual([DEFAULT_ID, `${A}-8080`]);
+});
+
+test('a client uses the id of a closed registration again, and the same id in another service', async () => {
+  const { firstClient } = await setUp();
+  await (await firstClient.register('s', endpointAt(A))).close();
+  expect((await firstClient.register('s', endpointAt(B))).id).toBe(DEFAULT_ID);
+  expect((await firstClient.register('t', endpointAt(A))).id).toBe(DEFAULT_ID);
+});
+
+test('a client that registers one address and port twice replaces its first registration', async () => {
+  const { firstClient, ids } = await setUp();
+  const first = await firstClient.register('s', endpointAt(A));
+  await firstClient.register('s', endpointAt(A));
+  await until(() => first.state === 'REPLACED', 'the first registration is REPLACED');
+  expect(await ids()).toEqual([DEFAULT_ID]);
+});
