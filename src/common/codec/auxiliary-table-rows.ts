@@ -149,6 +149,24 @@ export interface FormerPrimariesRow {
   readonly superseded: readonly string[];
 }
 
+/** The latest registration of an ID that has ended or has dropped the primary tag. */
+export interface PastRegistration {
+  readonly id: string;
+  /** The registration time in Unix milliseconds, which identifies the process. */
+  readonly registeredAt: number;
+  /** Whether the process had the tag at any time. */
+  readonly hadTag: boolean;
+}
+
+export interface TagHistoryRow {
+  readonly table: 'tagHistory';
+  /** The path of the service. */
+  readonly path: string;
+  /** The revision of the row's last change. */
+  readonly revision: Revision;
+  readonly registrations: readonly PastRegistration[];
+}
+
 /**
  * The log time, in Unix milliseconds, of the first command after the last restore or recovery. It
  * is 0 until that command.
@@ -171,6 +189,7 @@ export type RecordRow =
   | RuleRow
   | PrimaryRow
   | FormerPrimariesRow
+  | TagHistoryRow
   | EpochStartRow
   | SuspectRow
   | ExtensionRow
@@ -298,6 +317,15 @@ const ROW_CODECS: {
       superseded: listOf(text(Number.MAX_SAFE_INTEGER)),
     }),
   ],
+  tagHistory: [
+    PATH_KEY,
+    structCodec<Pick<TagHistoryRow, 'revision' | 'registrations'>>({
+      revision: COUNT,
+      registrations: listOf(
+        structCodec<PastRegistration>({ id: ANY_TEXT, registeredAt: COUNT, hadTag: FLAG }),
+      ),
+    }),
+  ],
   epochStart: [
     { write: () => {}, read: () => ({}) },
     structCodec<Omit<EpochStartRow, 'table'>>({ time: COUNT }),
@@ -369,6 +397,7 @@ function validateRow(row: RecordRow, key: Uint8Array): string | undefined {
     case 'key':
     case 'primary':
     case 'formerPrimaries':
+    case 'tagHistory':
     case 'quota':
       return validateQualifiedPath(row.path);
     case 'regionLink':

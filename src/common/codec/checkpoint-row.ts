@@ -6,7 +6,11 @@
  */
 
 import type { ChangeAuthor } from '../model/audit-records.js';
-import { FORMER_PRIMARIES_VERSION, RECHECK_VERSION } from '../model/cluster-version.js';
+import {
+  FORMER_PRIMARIES_VERSION,
+  RECHECK_VERSION,
+  TAG_HISTORY_VERSION,
+} from '../model/cluster-version.js';
 import type { Outcome } from '../model/command-outcome.js';
 import { canRecheck } from '../model/health-check.js';
 import {
@@ -155,6 +159,7 @@ const RECORD_TABLES = {
   import: 23,
   storageQuota: 24,
   formerPrimaries: 25,
+  tagHistory: 26,
 } as const;
 const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 
@@ -303,6 +308,7 @@ function getSessionFormat(row: Omit<SessionRow, 'window'>): number {
 function getRowFormat(row: StateRow): number {
   if (row.table === 'session') return getSessionFormat(row);
   if (row.table === 'formerPrimaries') return FORMER_PRIMARIES_VERSION;
+  if (row.table === 'tagHistory') return TAG_HISTORY_VERSION;
   const extension = 'extension' in row ? row.extension : undefined;
   return extension?.health.checks.some(canRecheck) ? RECHECK_VERSION : ROW_FORMAT;
 }

@@ -39,7 +39,7 @@ export type InstanceAnnotations = {
   readonly primary?: PrimaryStatus;
   /** The revision since which this registration has the tag `role=primary`. */
   readonly primarySince?: string;
-  /** Set if the instance gained that tag while it was registered and running. */
+  /** Set if the instance gained that tag while it was running, or by a restart under its ID. */
   readonly primaryGained?: 'true';
   /**
    * The region to which the service has failed over. It is set on that region's copies, which then

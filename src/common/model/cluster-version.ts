@@ -31,7 +31,8 @@ const VERSION_FEATURES: readonly string[] = [
     'a former primary stays superseded without a record; ' +
     'an undrained instance waits for a new result of its checks',
   'a put creates a node and its parents in one write; ' +
-    'an agent keeps the Consul registration of an expired JWT while any of its groups may register it',
+    'an agent keeps the Consul registration of an expired JWT while any of its groups may register it; ' +
+    'an ID that left without the primary tag and returns with it has gained it',
 ];
 
 /** The cluster version from which the role of a service covers its groups and its Consul locks. */
@@ -54,6 +55,9 @@ export const FORMER_PRIMARIES_VERSION = 14;
 
 /** The cluster version from which the command in a stored rejection is quoted for the shell. */
 export const QUOTED_HINTS_VERSION = 14;
+
+/** The cluster version from which an ID can gain the primary tag by returning with it. */
+export const TAG_HISTORY_VERSION = 15;
 
 /** The newest cluster version that this build can read and write. */
 export const MAX_SUPPORTED_VERSION = FIRST_VERSION + VERSION_FEATURES.length - 1;

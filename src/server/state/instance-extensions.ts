@@ -18,7 +18,7 @@ import type { Revision } from '../../common/model/id-types.js';
 import type { InstanceExtension, ManagedFilter } from '../../common/model/instance-extension.js';
 import { CHECK_OUTPUT_BYTES_MAX } from '../../common/model/limits.js';
 import { extractNamespaceRoot } from '../../common/model/namespace.js';
-import { ROOT } from '../../common/model/path.js';
+import { parentPath, ROOT } from '../../common/model/path.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { EXTENSION_BYTES_MAX, HOSTS_IN_MAINTENANCE_MAX } from './limits.js';
 import { ManagedIndex } from './managed-index.js';
@@ -78,6 +78,7 @@ export class ExtensionTable {
   readonly #byPath = new Map<string, ExtensionRecord>();
   readonly #index = new ManagedIndex();
   readonly #bytesByNamespace = new UsageCounter();
+  readonly #claimsByService = new UsageCounter();
   #bytes = 0;
 
   constructor(tracker: DirtyTracker, nodes: NodeTable) {
@@ -91,6 +92,11 @@ export class ExtensionTable {
 
   get(path: string): InstanceExtension | undefined {
     return this.#byPath.size === 0 ? undefined : this.#byPath.get(path)?.row.extension;
+  }
+
+  /** Returns whether an instance of the service at this path has the annotation `primary`. */
+  hasClaims(service: string): boolean {
+    return this.#claimsByService.get(service) > 0;
   }
 
   /** Returns the sorted paths of the managed instances of a namespace that match the filter. */
@@ -183,6 +189,8 @@ export class ExtensionTable {
     this.#bytes += bytes;
     this.#bytesByNamespace.add(extractNamespaceRoot(row.path), bytes);
     this.#index.account(row, delta);
+    if (row.extension.health.annotations?.primary !== undefined)
+      this.#claimsByService.add(parentPath(row.path)!, delta);
   }
 }
 

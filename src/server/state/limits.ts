@@ -59,6 +59,11 @@ export const AUDIT_ENTRIES_MAX = 10_000;
 export const PRIMARY_RECORDS_MAX = 5_000;
 /** Maximum number of former primaries that a service remembers. */
 export const SUPERSEDED_IDS_MAX = 8;
+/**
+ * Maximum number of IDs with the primary tag in a service's tag history, and of IDs without it. It
+ * exceeds the size of a usual replica set, all of whose servers may stop before a failover.
+ */
+export const TAG_HISTORY_IDS_MAX = 16;
 /** Maximum length of an address in a record: that of a DNS name. */
 export const STORED_ADDRESS_LENGTH_MAX = 253;
 

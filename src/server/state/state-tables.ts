@@ -61,6 +61,7 @@ import { type SessionRecord, SessionTable } from './sessions.js';
 import { SingleRowTable } from './single-row-table.js';
 import { StorageUsage } from './storage-usage.js';
 import { SuspectTable } from './suspect-instances.js';
+import { TagHistoryTable } from './tag-history.js';
 import { ValueHistory } from './value-history.js';
 
 export const EMPTY_ROOT: NodeStat = {
@@ -128,6 +129,7 @@ export class TreeState {
   readonly services: ServiceCountsCache = new ServiceCountsCache(this);
   readonly primaries = new PrimaryTable(this.tracker);
   readonly formerPrimaries = new FormerPrimaryTable(this.tracker);
+  readonly tagHistory = new TagHistoryTable(this.tracker, this.nodes);
   readonly epochStart = new SingleRowTable<EpochStartRow>(this.tracker, 'Repoch');
   readonly lockSessions = new LockSessionTable(this.tracker);
   readonly keys = new KeyTable(this.tracker, this.lockSessions);
@@ -146,6 +148,7 @@ export class TreeState {
     rule: this.rbac,
     primary: this.primaries,
     formerPrimaries: this.formerPrimaries,
+    tagHistory: this.tagHistory,
     epochStart: this.epochStart,
     suspect: this.suspects,
     extension: this.extensions,

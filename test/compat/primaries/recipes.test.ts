@@ -205,6 +205,49 @@ test(
 );
 
 test(
+  'after a failover by restart under `register`, a former primary with its old tag gets no writes',
+  async (context) => {
+    skipIfMissing(context, findMissingRedis());
+    const db = new Database();
+    await db.startWith();
+    const line = findInlineCommand(GUIDE, 'rollcall register db');
+    const register = (host: string, id: string, role: string) => {
+      const args = line
+        .replace('--id b', `--id ${id}`)
+        .replace('primary', role)
+        .split(' ')
+        .slice(1);
+      return db.hosts.exec(host, process.execPath, MAIN, ...args, '--endpoints', MEMBER_ADDRESSES);
+    };
+    const stop = async (program: Program) => {
+      program.kill('SIGTERM');
+      await program.ended;
+    };
+    const first = db.startRedis('h1');
+    db.startRedis('h2', '--replicaof', addressOf('h1'), '6379');
+    const a = register('h1', 'a', 'primary');
+    let b = register('h2', 'b', 'replica');
+    await db.untilInstances('h1 UP current', 'h2 UP -');
+    const writer = await db.startWriter();
+
+    await killPrimary(db, 'h1', first, writer);
+    await Promise.all([kill(a), stop(b)]);
+    await db.run('h2', 'redis-cli replicaof no one');
+    b = register('h2', 'b', 'primary');
+    await untilResults(writer, 'key', 5);
+    db.startRedis('h1');
+    register('h1', 'a', 'primary');
+    await db.untilInstances('h1 UP superseded', 'h2 UP current');
+    await stop(b);
+    await db.untilInstances('h1 UP superseded');
+    register('h2', 'b', 'primary');
+    await db.untilInstances('h1 UP superseded', 'h2 UP current');
+    await expectNoLoss('restart', writer, () => db.run('h2', "redis-cli keys '*'"));
+  },
+  TIMEOUT_MS,
+);
+
+test(
   'with Patroni, the record follows a failover and a switchover',
   async (context) => {
     skipIfMissing(context, findMissingTool());

@@ -311,9 +311,15 @@ function checkPrimaries(state: TreeState): void {
     assert(nodes.get(extractNamespaceRoot(path)) !== undefined, 'record of a removed namespace');
   for (const { row } of state.formerPrimaries.records())
     assert(nodes.get(row.path) !== undefined, 'former primaries of a removed service');
+  for (const { row } of state.tagHistory.records()) {
+    assert(nodes.get(extractNamespaceRoot(row.path)) !== undefined, 'tags of a removed namespace');
+    const ids = row.registrations.map(({ id }) => id);
+    assert(new Set(ids).size === ids.length, 'ID occurs twice in a tag history');
+  }
   const instances = [...nodes.values()].filter(isInstance);
   for (const [service, members] of Map.groupBy(instances, (node) => node.parent!.path)) {
     const statuses = decideClaims(service, members, state);
+    assert(extensions.hasClaims(service) === statuses.size > 0, 'count of claims is outdated');
     for (const node of members)
       assert(
         extensions.get(node.path)?.health.annotations?.primary === statuses.get(node),

@@ -4,6 +4,7 @@ import { MAX_SUPPORTED_VERSION } from '../../../src/common/model/cluster-version
 import type { CommandBody } from '../../../src/common/model/command.js';
 import { asTerm, type SessionId } from '../../../src/common/model/id-types.js';
 import type { Instance, InstanceSpec } from '../../../src/common/model/instance.js';
+import type { TreeState } from '../../../src/server/state/state-tables.js';
 import { spec } from '../builders/instance.js';
 import { Driver, register, rev } from './driver.js';
 import { checkTree } from './invariants.js';
@@ -20,9 +21,9 @@ export function encodeServer(id: string, fields: Fields): Uint8Array {
 }
 
 export class PrimaryDriver extends Driver {
-  /** Raises the cluster version to the newest. A driver starts at the first. */
-  upgrade(): this {
-    return this.#run({ kind: 'raiseVersion', version: MAX_SUPPORTED_VERSION });
+  /** Raises the cluster version, by default to the newest. A driver starts at the first. */
+  upgrade(version = MAX_SUPPORTED_VERSION): this {
+    return this.#run({ kind: 'raiseVersion', version });
   }
 
   /** Registers an instance in a new session, taking over any registration of its id. */
@@ -58,6 +59,13 @@ export class PrimaryDriver extends Driver {
   relist(): this {
     for (const { path, row } of this.tree.members.suspects('/services/db'))
       this.#run({ kind: 'updateSuspect', path, revision: row.revision, action: 'list' });
+    return this;
+  }
+
+  /** Deletes the nodes of the empty services, as the leader does after a while. */
+  reap(): this {
+    for (const { path, createRevision, modifyRevision, createCount } of [...this.tree.reapables()])
+      this.#run({ kind: 'reap', path, createRevision, modifyRevision, createCount });
     return this;
   }
 
@@ -99,6 +107,12 @@ export class PrimaryDriver extends Driver {
         annotations?.primary ? `${id} ${annotations.primary}` : [],
       )
       .join(', ');
+  }
+
+  /** Returns the services that have a tag history. */
+  get tagHistoryPaths(): string[] {
+    const { state } = this.tree as unknown as { state: TreeState };
+    return [...state.tagHistory.records()].map(({ row }) => row.path);
   }
 
   #stat(id: string) {

@@ -3,10 +3,11 @@
  * `rollcall promote` has recorded an instance ID, only that instance has it. Otherwise it is the
  * claimant that last gained the tag. If none has, the primary keeps the role until it is unhealthy
  * while another claimant is healthy, and the longest-registered claimant succeeds it. A primary
- * that a gain has replaced is superseded, and never succeeds another.
+ * that a gain has replaced is superseded, and never succeeds another. Without a record, an ID also
+ * gains the tag by returning with it (`tag-returns.ts`).
  *
  * Invariant: only instances with the tag have the annotation `primary`, and at most one of
- * them is `current`. Only the record and the IDs of former primaries outlive a registration.
+ * them is `current`. Only the record, former primaries and the tag history outlive a registration.
  */
 import { isCurrentPrimary } from '../../../common/catalog/roles.js';
 import { decodeInstance, decodeSpec, isInstancePath } from '../../../common/codec/instance.js';
@@ -15,7 +16,7 @@ import { FORMER_PRIMARIES_VERSION } from '../../../common/model/cluster-version.
 import type { Cause, TreeEvent } from '../../../common/model/event.js';
 import { hasNoResponse } from '../../../common/model/health-check.js';
 import { NO_SESSION } from '../../../common/model/id-types.js';
-import { type InstanceSpec, isHealthy } from '../../../common/model/instance.js';
+import { isHealthy } from '../../../common/model/instance.js';
 import { comparePaths, lastPathSegment, parentPath } from '../../../common/model/path.js';
 import {
   hasPrimaryTag,
@@ -26,8 +27,14 @@ import type { ApplyContext, PreviousVersion } from '../apply-context.js';
 import { toTreeNode } from '../instance-nodes.js';
 import { isInstance, iterateInstances, type NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
+import {
+  type DecodedSpec,
+  hasSameEndpoint,
+  hasSameOwner,
+  isRetained,
+  recordTagHistory,
+} from './tag-returns.js';
 
-type DecodedSpec = NonNullable<ReturnType<typeof decodeSpec>>;
 type Claim = 'registered' | 'kept' | 'gained';
 
 const DEREGISTRATION_CAUSES: readonly Cause[] = ['client', 'close', 'operator'];
@@ -41,13 +48,19 @@ export function updatePrimaries(context: ApplyContext): void {
         mayHavePrimaryTag(data) ||
         hadClaim(path, context)),
   );
-  for (const [service, changes] of Map.groupBy(claims, ({ path }) => parentPath(path)!)) {
+  const claimsByService = Map.groupBy(claims, ({ path }) => parentPath(path)!);
+  const returned = recordTagHistory(context, claimsByService);
+  for (const [service, changes] of claimsByService) {
     const nodes = [...new Set(changes.flatMap(({ path }) => state.nodes.get(path) ?? []))];
     const changedHolder = findChangedHolder(changes, nodes, context);
-    const gainers = nodes.filter((node) => recordClaim(node, context) === 'gained');
     const remembers =
       state.version.current >= FORMER_PRIMARIES_VERSION &&
       state.primaries.get(service) === undefined;
+    const gainers = nodes.filter(
+      (node) => recordClaim(node, remembers && returned.has(node.path), context) === 'gained',
+    );
+    // A replica that is away may have got the tag for an earlier attempt at this failover.
+    if (gainers.length > 0) state.tagHistory.forgetUntagged(service, context.revision);
     const supersedes = remembers && gainers.length > 0;
     if (supersedes) supersede(service, changedHolder, gainers, state);
     // Superseding one ID can displace the oldest, whose instance has not changed.
@@ -73,7 +86,10 @@ function findChangedHolder(
   return holder && lastPathSegment(holder.path);
 }
 
-/** Supersedes the ID that last had the role. The instances that have gained the tag are cleared. */
+/**
+ * Supersedes the ID that last had the role. If that was forgotten with the service's node, it
+ * supersedes every ID that is known to have had the tag. The gainers themselves are cleared.
+ */
 function supersede(
   service: string,
   changedHolder: string | undefined,
@@ -86,7 +102,9 @@ function supersede(
   );
   const holder = changedHolder ?? (current ? lastPathSegment(current.path) : lastHolder);
   const gainerIds = new Set(gainers.map(({ path }) => lastPathSegment(path)));
-  const ids = superseded.concat(holder ?? []).filter((id) => !gainerIds.has(id));
+  const predecessors =
+    holder ?? state.tagHistory.get(service).flatMap(({ id, hadTag }) => (hadTag ? id : []));
+  const ids = superseded.concat(predecessors).filter((id) => !gainerIds.has(id));
   state.formerPrimaries.set(service, { lastHolder: undefined, superseded: ids });
 }
 
@@ -127,10 +145,14 @@ function hadClaim(path: string, context: ApplyContext): boolean {
  * Records since when a written instance has the tag, and whether it has gained it. Only a claim that
  * is kept also keeps its status: a relisted suspect has the annotations from before its timeout.
  */
-function recordClaim(node: NodeRecord, context: ApplyContext): Claim | undefined {
+function recordClaim(
+  node: NodeRecord,
+  hasReturnedWithTag: boolean,
+  context: ApplyContext,
+): Claim | undefined {
   const previous = context.getPreviousVersion(node);
   if (previous === undefined && node.createRevision !== context.revision) return undefined;
-  const claim = classifyClaim(node, previous, context);
+  const claim = hasReturnedWithTag ? 'gained' : classifyClaim(node, previous, context);
   const { primary, primarySince, primaryGained } =
     claim === 'kept'
       ? (previous!.extension?.health.annotations ?? {})
@@ -174,22 +196,6 @@ function classifyClaim(
 function isSameRegistration(before: DecodedSpec, after: DecodedSpec): boolean {
   const hasSameTime = before.registeredAt > 0 && before.registeredAt === after.registeredAt;
   return hasSameTime && hasSameEndpoint(before, after) && !isRetained(before);
-}
-
-function hasSameEndpoint(a: InstanceSpec, b: InstanceSpec): boolean {
-  return a.address === b.address && a.port === b.port;
-}
-
-/** Returns whether the node has the same session as before, or was registered from the same host. */
-function hasSameOwner({ owner, extension }: PreviousVersion, node: NodeRecord, state: TreeState) {
-  return (
-    owner === node.owner && extension?.owner?.host === state.extensions.get(node.path)?.owner?.host
-  );
-}
-
-/** Returns whether the cluster has kept the data after a lost session or a restore. */
-function isRetained({ marker }: DecodedSpec): boolean {
-  return marker === 'session' || marker === 'restored';
 }
 
 /**

@@ -6,9 +6,11 @@
  */
 
 import { instancePath, servicePath } from '../../../common/codec/instance.js';
+import { TAG_HISTORY_VERSION } from '../../../common/model/cluster-version.js';
 import type { CommandBody, CommandKind, Upgrade } from '../../../common/model/command.js';
 import type { Outcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
 import { ROOT } from '../../../common/model/path.js';
+import { seedTagHistory } from '../annotations/tag-returns.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import {
   authorizeHealthChange,
@@ -171,8 +173,8 @@ const COMMAND_HANDLERS: {
   },
   raiseVersion: {
     authorize: requireLeader,
-    apply: ({ version }, { state }) => {
-      state.version.raise(version);
+    apply: ({ version }, context) => {
+      raiseVersion(version, context);
       return DONE;
     },
   },
@@ -250,7 +252,14 @@ function checkNamespaceAccess(
 /** Raises the cluster version at an operator's request, and audits the upgrade. */
 function applyUpgrade(body: Upgrade, context: ApplyContext): Outcome {
   const { version, isAuto } = body;
-  context.state.version.raise(version, isAuto);
+  raiseVersion(version, context, isAuto);
   context.audit('upgrade', `${version}`, body);
   return DONE;
+}
+
+function raiseVersion(target: number, context: ApplyContext, isAuto?: boolean): void {
+  const { version } = context.state;
+  if (version.current < TAG_HISTORY_VERSION && target >= TAG_HISTORY_VERSION)
+    seedTagHistory(context);
+  version.raise(target, isAuto);
 }

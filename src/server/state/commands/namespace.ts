@@ -47,6 +47,7 @@ export function applyRemoveNamespace(body: RemoveNamespace, context: ApplyContex
   context.state.suspects.removeWhere(({ path }) => extractNamespaceRoot(path) === root.path);
   context.state.primaries.removeWithin(root.path);
   context.state.formerPrimaries.removeWithin(root.path);
+  context.state.tagHistory.removeWithin(root.path);
   valueHistory.removeNamespace(root.path);
   context.removeRoot(root);
   context.audit('namespace', `${name} removed`, body);

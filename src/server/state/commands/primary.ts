@@ -40,7 +40,7 @@ export function applyPromote(body: Promote, context: ApplyContext): DoneOutcome 
 
 /**
  * Removes a service's record, its former primaries and the precedence of gained tags, so that health
- * decides.
+ * decides. A replica that is away can no longer gain the tag by returning with it.
  */
 export function applyResetPrimary(
   body: ResetPrimary,
@@ -58,6 +58,7 @@ export function applyResetPrimary(
   if (!primaries.removeAt(path) && gainers.length === 0 && !hasSuperseded)
     return rejected('NO_NODE', `the primary record of ${path}`);
   formerPrimaries.removeAt(path);
+  context.state.tagHistory.forgetUntagged(path, context.revision);
   for (const node of gainers) context.annotate(node, 'primaryGained', undefined);
   electPrimary(path, context);
   context.audit('resetPrimary', body.service, body);

@@ -51,6 +51,7 @@ import { createRandom, makeBatchFromEntries } from '../../../../support/storage/
 import { DELEGATOR_BODIES, DELEGATOR_ROWS } from './delegator-examples.js';
 import { OPERATOR_BODIES, OPERATOR_ROWS } from './operator-examples.js';
 import { RECHECK_BODIES, RECHECK_ROWS } from './recheck-examples.js';
+import { PRIMARY_ROWS } from './primary-examples.js';
 import { REGION_BODIES, REGION_ROWS } from './region-examples.js';
 
 const MEMBER = asMemberId('1111111122222222');
@@ -440,12 +441,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     capacityBytes: 1e8,
     isConfigured: true,
   },
-  'former primaries': {
-    table: 'formerPrimaries',
-    path: '/services/db',
-    lastHolder: 'c',
-    superseded: ['a', 'b'],
-  },
+  ...PRIMARY_ROWS,
 };
 
 export function encodeRow(row: StateRow): Row {

@@ -184,7 +184,9 @@ describe('the golden checkpoint rows', () => {
     const keys = goldenRows.map(({ key }) => Buffer.from(key));
     expect([...keys].sort(Buffer.compare)).toEqual(keys);
     expect(new Set(keys.map((key) => key[0]))).toEqual(
-      new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 15, 16, 18, 19, 20, 21, 22, 23, 24, 25]),
+      new Set([
+        1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 15, 16, 18, 19, 20, 21, 22, 23, 24, 25, 26,
+      ]),
     );
   });
 });
