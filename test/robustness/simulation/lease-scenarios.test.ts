@@ -124,3 +124,19 @@ test.each(Object.entries(SCENARIOS))(
     expect(cluster.world.counts.get('inspections')).toBeGreaterThan(0);
   },
 );
+
+test.each(['session', 'session-check', 'ttl', 'consul-ttl', 'agent-file'] as const)(
+  'callers follow a %s replica that restarts as the primary',
+  async (kind) => {
+    const steps = [
+      CALL_PRIMARY,
+      at(0, start(0, kind, { role: 'primary' })),
+      at(0, start(1, kind, { role: 'replica' })),
+      at(30, { do: 'stop', server: 'db/1', forMs: 8_000, version: 1, role: 'primary' }),
+    ];
+    const scenario = { seed: 1, isSecured: false, steps };
+    const { violations, cluster } = await runScenario(scenario);
+    expect(violations.map(describeViolation), describeScenario(scenario).join('\n')).toEqual([]);
+    expect(cluster.world.counts.get('primaries replaced')).toBe(1);
+  },
+);

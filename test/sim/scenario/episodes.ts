@@ -254,6 +254,13 @@ function failOver(plan: Plan): void {
   if (next === undefined || random.below(5) === 0)
     plan.addServer(LATER_MS, database, { role: 'primary' });
   else if (next.role === 'primary') add(2_000, { do: 'promote', server: next.server });
+  else if (forMs > 12_000 && failure !== 'reboot')
+    add(2_000, {
+      do: 'stop',
+      server: next.server,
+      forMs: failure ? 2_000 : 8_000,
+      role: 'primary',
+    });
   else add(2_000, { do: 'tag', server: next.server, role: 'primary' });
   if (random.below(2) === 0)
     add(forMs + LATER_MS, { do: 'tag', server: old.server, role: 'replica' });

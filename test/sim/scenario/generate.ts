@@ -174,9 +174,10 @@ class ScenarioPlan implements Plan {
 
   readonly add = (afterMs: number, operation: Operation): void => {
     this.steps.push({ atMs: this.nowMs + afterMs, ...operation });
-    if (operation.do === 'tag')
+    const role = operation.do === 'tag' || operation.do === 'stop' ? operation.role : undefined;
+    if (role !== undefined && 'server' in operation)
       this.#servers = this.#servers.map((spec) =>
-        spec.server === operation.server ? { ...spec, role: operation.role } : spec,
+        spec.server === operation.server ? { ...spec, role } : spec,
       );
     if ((operation.do === 'stop' || operation.do === 'crash') && operation.forMs === undefined)
       this.#servers = this.#servers.filter(({ server }) => server !== operation.server);

@@ -76,8 +76,11 @@ type DrainTarget = { readonly server: string } | { readonly host: string };
 export interface OperationArguments {
   start: ServerSpec;
   call: CallerSpec;
-  /** Deregisters and stops a server. With `forMs`, it starts again as `version` or the next one. */
-  stop: { server: string; forMs?: number; version?: number };
+  /**
+   * Deregisters and stops a server. With `forMs`, it starts again as `version` or the next one, and
+   * with `role` if that is set.
+   */
+  stop: { server: string; forMs?: number; version?: number; role?: 'primary' };
   crash: { server: string; forMs?: number };
   hang: { server: string; forMs: number };
   fail: { server: string; forMs: number };

@@ -1,5 +1,5 @@
 /** Decides in the ground truth what becomes of a claim to be the primary. */
-import { isHealthy, isRegistered } from '../invariants.js';
+import { isHealthy, isListed, isRegistered } from '../invariants.js';
 import type { System } from '../system/system.js';
 import { getPeriod, type Server } from '../truth/servers.js';
 import { SETTLE_MS } from '../truth/timing.js';
@@ -14,7 +14,7 @@ export function isEstablished(truth: Truth, server: Server): boolean {
   return hasKnownRole && truth.hasBeen(server, 'passing') && isRegistered(truth, server);
 }
 
-/** A registered server has gained the tag. It replaces any primary. */
+/** A server has gained the tag, while registered or by a restart. It replaces any primary. */
 export function claimByTag(
   { truth, world }: System,
   server: Server,
@@ -32,6 +32,20 @@ export function claimByTag(
     primary.server = server;
     world.count('primaries replaced');
   });
+}
+
+/**
+ * Call it when a replica begins to stop. Returns a function that tells whether its return with the tag
+ * is certain to be a gain: its service had a claimant and has no record, and no other gain came between.
+ */
+export function prepareReturn(truth: Truth, server: Server): () => boolean {
+  const primary = truth.getPrimary(server.service);
+  const hasClaimant = server.service.servers.some(
+    (other) => other.role === 'primary' && isListed(truth, other),
+  );
+  const wasKnown = hasClaimant && isEstablished(truth, server) && !primary.demoted.has(server);
+  const isUnchanged = primary.observeChanges();
+  return () => wasKnown && isUnchanged() && server.hasLeft && primary.record === 'absent';
 }
 
 /**

@@ -11,7 +11,7 @@ import { ADMIN_TOKEN, type System } from '../system/system.js';
 import { getEndpoint, getName, getPeriod, type Server, TRAITS } from '../truth/servers.js';
 import { NOTICE_MS, SETTLE_MS, TIMEOUT_MS } from '../truth/timing.js';
 import type { Truth } from '../truth/truth.js';
-import { claimByTag, isEstablished } from './claims.js';
+import { claimByTag, isEstablished, prepareReturn } from './claims.js';
 import { type Definitions, formatSeconds } from './definition.js';
 
 /** How long a server goes on responding after it has begun to deregister. */
@@ -50,11 +50,12 @@ export const SERVER_OPERATIONS: Definitions<
   },
   call: { describe: (caller) => `start ${describeCaller(caller)}`, run: startCaller },
   stop: {
-    describe: ({ server, forMs, version }) =>
-      `stop ${server}${forMs ? `, and start ${version ? `version ${version}` : 'its next version'} after ${formatSeconds(forMs)}` : ''}`,
-    async run(system, { server: name, forMs, version }) {
+    describe: ({ server, forMs, version, role }) =>
+      `stop ${server}${forMs ? `, and start ${version ? `version ${version}` : 'its next version'}${role ? ` with role=${role}` : ''} after ${formatSeconds(forMs)}` : ''}`,
+    async run(system, { server: name, forMs, version, role }) {
       const server = system.truth.findServer(name);
       if (server === undefined || server.isLeaving) return;
+      const isGainCertain = role && prepareReturn(system.truth, server);
       confirmDeparture(system, server);
       retire(system, server);
       system.registrants.get(server)!.leave();
@@ -63,7 +64,11 @@ export const SERVER_OPERATIONS: Definitions<
       if (forMs === undefined) return;
       await system.sleep(forMs);
       setVersion(server, version ?? server.version + 1);
+      const gainsTag = isGainCertain !== undefined && server.role === 'replica';
+      const isCertain = gainsTag && isGainCertain();
+      if (gainsTag) server.role = 'primary';
       enable(system, server);
+      if (gainsTag) claimByTag(system, server, isCertain);
     },
   },
   crash: {
@@ -136,7 +141,10 @@ export const SERVER_OPERATIONS: Definitions<
       server.role = role;
       server.roleChangedAtMs = truth.nowMs();
       if (role === 'primary') claimByTag(system, server, wasEstablished);
-      else primary.interrupt(server);
+      else {
+        primary.demoted.add(server);
+        primary.interrupt(server);
+      }
       truth.changeService(server.service);
       system.registrants.get(server)!.retag();
     },

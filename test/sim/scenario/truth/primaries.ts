@@ -11,6 +11,8 @@ export class Primary {
   record: 'absent' | 'possible' | 'present' = 'absent';
   /** The servers that may have gained the tag or been promoted. They may keep the role while DOWN. */
   readonly challengers = new Set<Server>();
+  /** The servers that have dropped the tag while they ran. A restart with it may be no gain. */
+  readonly demoted = new Set<Server>();
   /** The servers that may have had the role when another one gained the tag. */
   readonly #predecessors = new Set<Server>();
   /** True after a gain that may have reached the cluster late, when any server had the role. */
@@ -31,8 +33,14 @@ export class Primary {
 
   /** Makes the primary unknown. Returns a function that tells whether no other claim followed. */
   beginChange(): () => boolean {
-    const claim = ++this.#claimCount;
+    this.#claimCount++;
     this.server = undefined;
+    return this.observeChanges();
+  }
+
+  /** Returns a function that tells whether no claim has followed this call. */
+  observeChanges(): () => boolean {
+    const claim = this.#claimCount;
     return () => claim === this.#claimCount;
   }
 
