@@ -5,10 +5,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Discovery, InstanceSet } from '../../client/index.js';
+import { route } from '../../common/catalog/routing.js';
+import { getVersionPolicy } from '../../common/catalog/version-policy.js';
 import { describeDuration } from '../../common/format/units.js';
 import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { RollcallError } from '../../common/model/errors.js';
-import { getDisplayState, isHealthy } from '../../common/model/instance.js';
+import { getDisplayState, hasPort, isHealthy } from '../../common/model/instance.js';
 import { LOCAL_REGION } from '../../common/model/regions.js';
 import { type Command, withClient } from '../command-helpers.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
@@ -17,6 +19,10 @@ import { parseName, parsePositiveInteger, parseTag } from '../option-parsers.js'
 import { note } from '../output.js';
 
 const TIMEOUT_MS_DEFAULT = 30_000;
+
+const HELP = `
+Without --tag or --id, only instances that get traffic count: not those of an idle version, or with weight 0.
+In a service whose instances have no port, such as workers, all that are UP count.`;
 
 interface WaitFlags {
   readonly min?: number;
@@ -30,7 +36,7 @@ export function addWait(program: Command): void {
   const command: Command = program
     .child('wait', 'wait until enough instances of a service are UP, or until they are gone')
     .argument('<service>', 'name of the service', parseName)
-    .option('--min <n>', 'number of UP instances to wait for; default: 1', parsePositiveInteger)
+    .option('--min <n>', 'number of instances to wait for; default: 1', parsePositiveInteger)
     .option('--id <id>', 'wait for this instance', parseName)
     .option('--tag <key=value>', 'count only instances with this tag, repeatable', parseTag)
     .duration('--timeout <duration>', 'maximum time to wait', TIMEOUT_MS_DEFAULT)
@@ -48,7 +54,8 @@ export function addWait(program: Command): void {
       ['web --until gone', 'until no instance is registered'],
       ['web --id blue --until gone', 'until blue is deregistered'],
       ['db && npm start', 'start once the database is UP'],
-    ]);
+    ])
+    .addHelpText('after', HELP);
 }
 
 async function runWait(command: Command, service: string, flags: WaitFlags): Promise<void> {
@@ -58,7 +65,7 @@ async function runWait(command: Command, service: string, flags: WaitFlags): Pro
       filter: { tags: flags.tag, region: LOCAL_REGION },
     });
     const goalReached = waitForGoal(discovery, goal, flags.timeout);
-    using _progress = discovery.subscribe(createProgressPrinter(service, goal));
+    using _progress = discovery.subscribe(createProgressPrinter(discovery, goal));
     if (await goalReached) return;
     const isEmpty = isConfirmed(discovery) && discovery.instances.length === 0;
     const notFoundError = isEmpty ? await checkServiceExists(client, service) : undefined;
@@ -68,12 +75,13 @@ async function runWait(command: Command, service: string, flags: WaitFlags): Pro
   });
 }
 
-function parseGoal({ min, until: condition, id }: WaitFlags): WaitGoal {
+function parseGoal({ min, until: condition, id, tag }: WaitFlags): WaitGoal {
   if (min !== undefined && (condition === 'gone' || id !== undefined)) {
     const conflictingFlag = condition === 'gone' ? '--until gone' : '--id';
     throw new UsageError(`--min and ${conflictingFlag} cannot be combined`, 'omit one of them');
   }
-  return condition === 'gone' ? { type: 'gone', id } : { type: 'up', id, min: min ?? 1 };
+  if (condition === 'gone') return { type: 'gone', id };
+  return { type: 'up', id, min: min ?? 1, needsTraffic: id === undefined && tag === undefined };
 }
 
 /**
@@ -94,18 +102,20 @@ async function waitForGoal(
 }
 
 async function watchUntilReached(discovery: Discovery, goal: WaitGoal): Promise<boolean> {
-  for await (const instanceSet of discovery) if (isReached(goal, instanceSet)) return true;
+  for await (const instanceSet of discovery)
+    if (isReached(goal, { ...instanceSet, settings: discovery.settings })) return true;
   return false;
 }
 
 /** Returns a listener that prints a progress line whenever its text changes. */
 function createProgressPrinter(
-  service: string,
+  discovery: Discovery,
   goal: WaitGoal,
 ): (instanceSet: InstanceSet) => void {
   let lastLine = '';
   return (instanceSet) => {
-    const line = `${service}: ${describeProgress(goal, instanceSet)}`;
+    const { service, settings } = discovery;
+    const line = `${service}: ${describeProgress(goal, { ...instanceSet, settings })}`;
     if (line !== lastLine) note(line);
     lastLine = line;
   };
@@ -132,18 +142,24 @@ function createTimeoutError(discovery: Discovery, goal: WaitGoal, timeoutMs: num
 }
 
 export type WaitGoal =
-  | { readonly type: 'up'; readonly id: string | undefined; readonly min: number }
+  | {
+      readonly type: 'up';
+      readonly id: string | undefined;
+      readonly min: number;
+      /** If true, an instance that is UP counts only if it gets traffic. */
+      readonly needsTraffic?: boolean;
+    }
   /** Without an `id`, waits until all instances are gone. */
   | { readonly type: 'gone'; readonly id: string | undefined };
 
-type ViewSnapshot = Pick<InstanceSet, 'instances' | 'state'>;
+type ViewSnapshot = Pick<InstanceSet, 'instances' | 'state'> & Partial<Pick<Discovery, 'settings'>>;
 
 /**
  * Returns whether the wait condition is met. Instances count as gone only if the instance list is
  * up to date and confirmed by the cluster.
  */
 export function isReached(goal: WaitGoal, view: ViewSnapshot): boolean {
-  if (goal.type === 'up') return countUp(goal.id, view) >= goal.min;
+  if (goal.type === 'up') return countUp(goal, view) >= goal.min;
   if (view.instances.length === 0) return view.state === 'CONFIRMED_EMPTY';
   return (
     view.state === 'LIVE' && goal.id !== undefined && findInstance(goal.id, view) === undefined
@@ -165,12 +181,21 @@ function describeViewState(goal: WaitGoal, view: ViewSnapshot): string {
     return `${goal.id} is ${instance === undefined ? 'not registered' : getDisplayState(instance)}`;
   }
   if (goal.type === 'gone') return `${view.instances.length} still registered`;
-  const upCount = countUp(undefined, view);
-  return upCount < goal.min ? `${upCount} of ${goal.min} UP` : `${upCount} UP`;
+  const upCount = countUp(goal, view);
+  const idleCount = view.instances.filter(isHealthy).length - upCount;
+  const idleSuffix = idleCount > 0 ? ` (and ${idleCount} without traffic)` : '';
+  return `${upCount}${upCount < goal.min ? ` of ${goal.min}` : ''} UP${idleSuffix}`;
 }
 
-function countUp(id: string | undefined, { instances }: ViewSnapshot): number {
-  const upInstances = instances.filter(
+function countUp(
+  { id, needsTraffic }: WaitGoal & { readonly type: 'up' },
+  { instances, settings }: ViewSnapshot,
+): number {
+  const candidates =
+    needsTraffic && instances.some(hasPort)
+      ? route(instances, getVersionPolicy(settings?.release)).endpoints
+      : instances;
+  const upInstances = candidates.filter(
     (instance) => isHealthy(instance) && (id === undefined || instance.id === id),
   );
   return upInstances.length;

@@ -1,6 +1,7 @@
-/** Tests the tag filter of `rollcall wait`. */
-import { onTestFinished, test, vi } from 'vitest';
+/** Tests which instances `rollcall wait` counts. */
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
+import { runInProcess } from '../../support/cli/run-in-process.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 
@@ -34,5 +35,24 @@ test('`wait --tag` counts only the instances that have all the tags', async () =
   await Promise.all([
     wait('--until', 'gone'),
     printed('1 still registered').then(() => matching.close()),
+  ]);
+});
+
+test('`wait` counts an idle version only with --tag or --id, or once it gets traffic', async () => {
+  await using cluster = await startTestCluster({ members: 1 });
+  const client = cluster.connect();
+  const register = (id: string, port: number, v: string) =>
+    client.register('web', { port, address: '10.0.0.1' }, { id, tags: { v } });
+  await register('a', 1, '7');
+  await client.admin.setSplit('web', { version: 'v=8', weight: 0 });
+  await Promise.all([register('b', 2, '8'), register('c', 3, '8')]);
+  const wait = (flags: string) => runInProcess(cluster.endpoints[0]!, `wait web ${flags}`);
+  await wait('--tag v=8 --min 2');
+  await wait('--id b');
+  await expect(wait('--min 3 --timeout 300ms')).rejects.toThrow();
+  expect(await wait('--min 1')).toContain('1 UP (and 2 without traffic)');
+  await Promise.all([
+    wait('--min 3'),
+    client.admin.setSplit('web', { version: 'v=8', weight: 50 }),
   ]);
 });

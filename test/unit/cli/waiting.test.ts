@@ -68,3 +68,17 @@ it('`rollcall wait` does not count a timed-out (suspect) instance as UP', () => 
   ]).toEqual([false, false]);
   expect(describeProgress(BLUE_UP, serviceView)).toBe('blue is SUSPECT');
 });
+
+it('`rollcall wait` counts only instances with traffic, unless no instance has a port', () => {
+  const goal = { ...THREE_UP, min: 2, needsTraffic: true };
+  const toView = (...fields: object[]) =>
+    ({
+      state: 'LIVE',
+      instances: fields.map((it, i) => instance({ id: `i${i}`, ...it })),
+    }) as const;
+  expect(describeProgress(goal, toView({}, { weight: 0 }, { port: 0 }))).toBe(
+    '1 of 2 UP (and 2 without traffic)',
+  );
+  expect(isReached(goal, toView({ weight: 0 }, { weight: 0 }))).toBe(true);
+  expect(isReached(goal, toView({ port: 0 }, { port: 0 }))).toBe(true);
+});
