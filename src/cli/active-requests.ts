@@ -23,17 +23,13 @@ const RESPONSE_WAIT_MS_MAX = 30_000;
 export const SHUTDOWN_WAIT_MS_MAX = 9_000;
 /** Limits one query, so that a cluster that hangs adds little to a shutdown. */
 const QUERY_TIMEOUT_MS = 2_000;
-const UNKNOWN: ActiveRequests = { requests: 0, responding: 0, isPartial: true };
 
 export interface ActiveRequestOptions {
   readonly timeoutMs: number;
   /** Receives the progress, and the warning about requests that have not ended in time. */
   log(text: string): void;
-  /**
-   * If true, the wait begins as if requests had just been active, because the cluster may have lost
-   * their reports in an outage.
-   */
-  readonly followsOutage?: boolean;
+  /** The minimum wait, for the requests of callers that report none. Default: 0. */
+  readonly minMs?: number;
 }
 
 /**
@@ -44,41 +40,47 @@ export interface ActiveRequestOptions {
 export async function waitForActiveRequests(
   client: Client,
   instances: readonly InstanceName[],
-  { timeoutMs, log, followsOutage = false }: ActiveRequestOptions,
+  { timeoutMs, log, minMs = 0 }: ActiveRequestOptions,
 ): Promise<void> {
   const { time } = getCommandDeps();
   const startMs = time.nowMs();
-  const deadlineMs = startMs + timeoutMs;
-  let lastActiveMs = followsOutage ? startMs : Number.NEGATIVE_INFINITY;
+  const deadlineMs = startMs + Math.max(timeoutMs, minMs);
+  let lastActiveMs = Number.NEGATIVE_INFINITY;
   let lastUnansweredMs = startMs;
   let knownCount = 0;
   for (let nowMs = startMs; nowMs < deadlineMs; nowMs = time.nowMs()) {
     const active = await queryActiveRequests(client, instances, deadlineMs - nowMs);
     nowMs = time.nowMs();
-    if (active.requests > 0) {
+    const remainingMinMs = startMs + minMs - nowMs;
+    if (active === undefined) {
+      if (knownCount > 0) [lastActiveMs, lastUnansweredMs] = [nowMs, nowMs];
+    } else if (active.requests > 0) {
       if (knownCount === 0) log(`waiting for ${count(active.requests, 'active request')}`);
       knownCount = active.requests;
       lastActiveMs = nowMs;
       if (active.requests > active.responding) lastUnansweredMs = nowMs;
-      if (nowMs >= lastUnansweredMs + RESPONSE_WAIT_MS_MAX) break;
-    } else if (!active.isPartial || nowMs >= lastActiveMs + ACTIVE_REPORT_TTL_MS) return;
-    await sleep(time, Math.max(1, Math.min(POLL_INTERVAL_MS, deadlineMs - nowMs)));
+    } else if (!active.isPartial || nowMs >= lastActiveMs + ACTIVE_REPORT_TTL_MS) knownCount = 0;
+    const isOver = knownCount === 0 || lastActiveMs >= lastUnansweredMs + RESPONSE_WAIT_MS_MAX;
+    if (isOver && remainingMinMs <= 0) break;
+    const remainingMs = isOver ? remainingMinMs : deadlineMs - nowMs;
+    await sleep(time, Math.max(1, Math.min(POLL_INTERVAL_MS, remainingMs)));
   }
   if (knownCount === 0) return;
   const waitedText = describeDuration(time.nowMs() - startMs);
   log(`warning: no longer waiting for ${count(knownCount, 'active request')} after ${waitedText}`);
 }
 
+/** Resolves with undefined if the cluster fails, or is too old to know the request. */
 async function queryActiveRequests(
   client: Client,
   instances: readonly InstanceName[],
   remainingMs: number,
-): Promise<ActiveRequests> {
+): Promise<ActiveRequests | undefined> {
   const timeoutMs = Math.ceil(Math.min(QUERY_TIMEOUT_MS, remainingMs));
   try {
     return await (client as InternalClient).countActiveRequests(instances, { timeoutMs });
   } catch (error) {
     if (!isRollcallError(error)) throw error;
-    return UNKNOWN;
+    return undefined;
   }
 }

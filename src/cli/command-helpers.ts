@@ -16,6 +16,7 @@ import { Exit, resolveError } from './errors.js';
 import { getCommandPath, LIST, resolveSubcommand } from './help.js';
 import { checkNamespaceExists } from './hints/not-found.js';
 import { type Output, parsePositiveDuration, parseVersion } from './option-parsers.js';
+import { PROCEDURE_TIMEOUT_TEXT } from './outages.js';
 import { note } from './output.js';
 
 /** The global `--endpoints` option, and `--timeout`, which most commands have. */
@@ -229,6 +230,13 @@ export class Command extends PlainCommand {
     run: (client: Client, ...args: Args) => Promise<void>,
   ): this {
     return this.timeout().clientAction(run);
+  }
+
+  /** Like `quickAction`, for a procedure that calls `waitThroughOutages`. */
+  procedureAction<Args extends readonly unknown[]>(
+    run: (client: Client, ...args: Args) => Promise<void>,
+  ): this {
+    return this.timeout(PROCEDURE_TIMEOUT_TEXT).clientAction(run);
   }
 
   /**

@@ -4,20 +4,26 @@
  *
  * Invariants: it succeeds only if all of that has, so that a loop over hosts stops at the first
  * failure. It runs COMMAND only under its own drain, and lifts no other. The drain's reason
- * identifies the attempt while it runs, and tells afterwards whether it may be repeated.
+ * identifies the attempt, and tells whether a repeat may take the drain over: before COMMAND has
+ * started, which needs no write of an attempt that is killed or cut off, and after a failure.
  */
 
 import { randomBytes } from 'node:crypto';
 import type { Instance } from '../client/index.js';
 import { describeDuration } from '../common/format/units.js';
 import { inlineCommand, shellQuote } from '../common/lib/shell-quote.js';
-import { sleep } from '../common/lib/time/timeout.js';
+import { sleep, startTimer } from '../common/lib/time/timeout.js';
 import { isRollcallError } from '../common/model/errors.js';
 import { canRecheck, isProbe } from '../common/model/health-check.js';
 import { isHealthy } from '../common/model/instance.js';
 import { getCommandDeps } from './command-deps.js';
-import { type DrainSelection, describeUnmetGoals, type Goal } from './drain-selection.js';
-import { EXIT, Exit, Failure } from './errors.js';
+import {
+  type DrainSelection,
+  describeUnmetGoals,
+  findSuccessors,
+  type Goal,
+} from './drain-selection.js';
+import { describeFailure, EXIT, Exit, Failure } from './errors.js';
 import { runInForeground } from './exec/guarded-command.js';
 import { onSignals } from './exec/signals.js';
 import { describeAuthor } from './instance-actions.js';
@@ -25,19 +31,22 @@ import { describeInstanceName } from './option-parsers.js';
 import { note, printable, printText } from './output.js';
 
 const POLL_INTERVAL_MS = 250;
+/** How long an interrupted attempt may take to record its failure. */
+const INTERRUPT_MS_MAX = 3_000;
+const NOT_STARTED = ', not started';
 
 export interface DrainProcedureOptions {
   readonly commandLine: readonly string[];
   readonly reason: string;
   readonly force: boolean;
   readonly dryRun: boolean;
-  /** How long the requests that no caller reports may take to finish before COMMAND. */
-  readonly delayMs: number;
-  /** How long the reported requests may take, and the instances to be healthy after COMMAND. */
+  /** How long the instances may take to be healthy after COMMAND. */
   readonly waitMs: number;
+  /** Called when the cluster has responded for the first time. */
+  onConnected(): void;
   /** Drains the selection, and resolves once its callers know. */
   drain(reason: string): Promise<void>;
-  /** Resolves once callers report no more requests on the instances, or after `waitMs`. */
+  /** Resolves once the active requests on the instances have ended, or have had their time. */
   waitForRequests(instances: readonly Instance[]): Promise<void>;
 }
 
@@ -49,8 +58,11 @@ export class DrainProcedure {
   readonly #options: DrainProcedureOptions;
   readonly #subject: string;
   readonly #undrainLine: string;
-  readonly #ownReason: string;
+  readonly #runningReason: string;
   readonly #repeatableReason: string;
+  #phase: 'draining' | 'running' | 'undrained' = 'draining';
+  #goals: readonly Goal[] = [];
+  #signal: NodeJS.Signals | undefined;
   #deadlineMs = 0;
 
   constructor(selection: DrainSelection, options: DrainProcedureOptions) {
@@ -58,33 +70,59 @@ export class DrainProcedure {
     this.#options = options;
     this.#subject = selection.args.join(' ').replace(/^--/, '');
     this.#undrainLine = inlineCommand`rollcall undrain ${selection.args}`;
-    this.#ownReason = `${options.reason}, attempt ${randomBytes(3).toString('hex')}`;
+    this.#runningReason = `${options.reason}, attempt ${randomBytes(3).toString('hex')}`;
     this.#repeatableReason = `${options.reason}, failed`;
   }
 
   async run(): Promise<void> {
-    const { force, dryRun, drain } = this.#options;
+    const { force, dryRun, drain, onConnected } = this.#options;
     const drains = await this.#selection.readDrains();
-    const other = drains.find(({ reason }) => reason !== this.#repeatableReason);
+    onConnected();
+    const other = drains.find(({ reason }) => !this.#mayTakeOver(reason));
     if (other !== undefined && !force)
       throw new Failure(
         `${this.#subject} is already drained by ${describeAuthor(other)}, and this command would lift that drain`,
         `once that work has ended, run ${this.#undrainLine}, or add --force`,
       );
     const stopHandling = onSignals(['SIGINT', 'SIGTERM'], (signal) => {
-      note(
-        printable(`interrupted: if ${this.#subject} is still drained, run ${this.#undrainLine}`),
-      );
       stopHandling();
-      process.kill(process.pid, signal);
+      this.#signal = signal;
+      const exit = () => this.#exitAtSignal(`interrupted: ${this.#describeLeftovers()}`);
+      if (this.#phase === 'running') startTimer(getCommandDeps().time, INTERRUPT_MS_MAX, exit);
+      else exit();
     });
     try {
-      await drain(this.#ownReason);
+      await drain(this.#runningReason + NOT_STARTED);
       if (dryRun) printText(`would run ${this.#commandText}, and then undrain ${this.#subject}`);
       else await this.#restart();
+    } catch (error) {
+      if (isRollcallError(error) && !dryRun) note(printable(this.#describeLeftovers()));
+      if (this.#signal === undefined) throw error;
+      const { message, hint } = describeFailure(error, 'its address');
+      this.#exitAtSignal(`${message}: ${hint}`);
     } finally {
       stopHandling();
     }
+  }
+
+  #mayTakeOver(reason: string): boolean {
+    const isAttempt = reason.startsWith(`${this.#options.reason}, attempt `);
+    return reason === this.#repeatableReason || (isAttempt && reason.endsWith(NOT_STARTED));
+  }
+
+  #exitAtSignal(text: string): void {
+    note(printable(text));
+    process.kill(process.pid, this.#signal);
+  }
+
+  /** Says what the attempt has left, after an error of the cluster that may prevent any request. */
+  #describeLeftovers(): string {
+    const program = this.#options.commandLine[0];
+    if (this.#phase === 'undrained')
+      return `${this.#subject} is undrained, but may not serve yet; see \`rollcall why SERVICE/ID\``;
+    if (this.#phase === 'draining')
+      return `${program} has not run; if ${this.#subject} is still drained, repeat this command, or run ${this.#undrainLine}`;
+    return `${program} may have run; if ${this.#subject} is still drained, test it and run ${this.#undrainLine}, or repeat this command with --force`;
   }
 
   get #commandText(): string {
@@ -92,24 +130,43 @@ export class DrainProcedure {
   }
 
   async #restart(): Promise<void> {
-    const { commandLine, delayMs, waitMs } = this.#options;
-    const { time } = getCommandDeps();
-    note(`waiting ${describeDuration(delayMs)} for active requests to finish`);
-    await sleep(time, delayMs);
-    await this.#options.waitForRequests(await this.#selection.readInstances());
+    const { commandLine, waitForRequests, waitMs } = this.#options;
+    await waitForRequests(await this.#selection.readInstances());
     const before = await this.#selection.readInstances();
-    const goals = this.#selection.listGoals(before);
-    if (!(await this.#isStillDrained())) throw this.#createEndedError();
+    this.#goals = await this.#selection.readGoals(before);
+    await this.#markStarted();
+    if (this.#signal !== undefined) throw await this.#fail(EXIT.interrupted, 'interrupted');
     note(`running ${this.#commandText}`);
     const code = await runInForeground(commandLine);
-    this.#deadlineMs = time.nowMs() + waitMs;
-    if (code !== 0) throw await this.#fail(code, `${commandLine[0]} exited with ${code}`, goals);
+    this.#deadlineMs = getCommandDeps().time.nowMs() + waitMs;
+    if (code !== 0) throw await this.#fail(code, `${commandLine[0]} exited with ${code}`);
 
     // An instance that registered after the undrain could bring the results of its old process.
-    await this.#waitFor(goals, isRegistered);
+    await this.#waitFor(isRegistered);
     await this.#undrain(before);
-    await this.#waitFor(goals, isHealthy);
-    printText(`${this.#subject} ${goals.length > 0 ? 'serves again' : 'has no instances'}`);
+    this.#phase = 'undrained';
+    if (this.#signal !== undefined) this.#exitAtSignal(`interrupted: ${this.#describeLeftovers()}`);
+    this.#printResult(await this.#waitFor(isHealthy));
+  }
+
+  /**
+   * Closes the drain to repeats. One that has just read the previous reason may still write its own,
+   * and the pause lets that write arrive before the second check.
+   */
+  async #markStarted(): Promise<void> {
+    if (!(await this.#isStillDrained())) throw this.#createEndedError();
+    this.#phase = 'running';
+    await this.#selection.drain({ reason: this.#runningReason, force: this.#options.force });
+    await sleep(getCommandDeps().time, POLL_INTERVAL_MS);
+    if (!(await this.#isStillDrained())) throw this.#createEndedError();
+  }
+
+  #printResult(instances: readonly Instance[]): void {
+    const successors = findSuccessors(this.#goals, instances);
+    for (const [{ service, id }, successor] of successors)
+      printText(`${describeInstanceName(successor)} serves in place of ${service}/${id}`);
+    if (this.#goals.length === 0) printText(`${this.#subject} has no instances`);
+    else if (successors.size < this.#goals.length) printText(`${this.#subject} serves again`);
   }
 
   async #undrain(before: readonly Instance[]): Promise<void> {
@@ -137,7 +194,7 @@ export class DrainProcedure {
   /** Returns false if the drain has ended, and throws if another has replaced it. */
   async #isStillDrained(): Promise<boolean> {
     const drains = await this.#retry(() => this.#selection.readDrains());
-    const other = drains.find(({ reason }) => reason !== this.#ownReason);
+    const other = drains.find(({ reason }) => !reason.startsWith(this.#runningReason));
     if (other === undefined) return drains.length === this.#selection.drainCount;
     throw new Failure(
       `${this.#subject} has meanwhile been drained by ${describeAuthor(other)}, and stays drained`,
@@ -150,14 +207,17 @@ export class DrainProcedure {
     return new Failure(message, 'see `rollcall events audit`, and test the server');
   }
 
-  async #waitFor(goals: readonly Goal[], counts: (instance: Instance) => boolean): Promise<void> {
+  /** Resolves with the instances once enough of them count. */
+  async #waitFor(counts: (instance: Instance) => boolean): Promise<readonly Instance[]> {
     const { time } = getCommandDeps();
     for (let lastText = ''; ; await sleep(time, POLL_INTERVAL_MS)) {
-      const text = describeUnmetGoals(goals, await this.#readInstances(), counts);
-      if (text === '') return;
+      const instances = await this.#readInstances();
+      if (this.#signal !== undefined) throw await this.#fail(EXIT.interrupted, 'interrupted');
+      const text = describeUnmetGoals(this.#goals, instances, counts);
+      if (text === '') return instances;
       if (time.nowMs() >= this.#deadlineMs) {
         const message = `${text} after ${describeDuration(this.#options.waitMs)}`;
-        throw await this.#fail(EXIT.timeout, message, goals);
+        throw await this.#fail(EXIT.timeout, message);
       }
       if (text !== lastText) note(printable(`waiting: ${text}`));
       lastText = text;
@@ -168,9 +228,9 @@ export class DrainProcedure {
    * Records a failure in the drain's reason. A repeat would not know of the instances that a host has
    * lost, so those leave a drain that it refuses to lift.
    */
-  async #fail(code: number, message: string, goals: readonly Goal[]): Promise<Exit> {
+  async #fail(code: number, message: string): Promise<Exit> {
     const { reason, force } = this.#options;
-    const hostGoals = goals.filter(({ id }) => id === undefined);
+    const hostGoals = this.#goals.filter(({ id }) => id === undefined);
     const hasLost = describeUnmetGoals(hostGoals, await this.#readInstances(), isRegistered) !== '';
     if (!(await this.#isStillDrained()) && !hasLost)
       return new Exit(code, message, 'see `rollcall why SERVICE/ID`, or use a longer --wait');
@@ -188,7 +248,7 @@ export class DrainProcedure {
   }
 
   #readInstances(): Promise<readonly Instance[]> {
-    return this.#retry(() => this.#selection.readInstances());
+    return this.#retry(() => this.#selection.readInstances(this.#goals));
   }
 
   /** COMMAND may have restarted a member too, so an outage of the cluster does not end the wait. */

@@ -31,6 +31,7 @@ import {
   waitUntilNotified,
 } from './instance-actions.js';
 import { describeInstanceName } from './option-parsers.js';
+import { waitThroughOutages } from './outages.js';
 import { note, printable, printText } from './output.js';
 
 export type DrainFlags = Flags & { readonly for?: number | 'forever'; readonly force?: true };
@@ -38,6 +39,7 @@ export type DrainFlags = Flags & { readonly for?: number | 'forever'; readonly f
 export async function drainHost(client: Client, name: string, flags: DrainFlags): Promise<void> {
   const { reason, force, dryRun = false } = flags;
   const preview = await previewHostDrain(client, name, flags);
+  waitThroughOutages(client);
   checkForce(preview.impacts, flags);
   const impacts = await addSubscribers(client, preview.impacts);
   const now = wallMs();
@@ -96,7 +98,10 @@ const isHostDrained = (instance: Instance) => hasReason(instance, 'host_drained'
 /** Waits until callers know of the drain. Throws if the host receives traffic again by then. */
 async function waitForCallers(client: Client, name: string, waitMs: number): Promise<void> {
   await waitUntilNotified(waitMs);
-  const host = await client.admin.host(name);
+  const host = await client.admin.host(name).catch((error: unknown) => {
+    note(printable(`the drain of ${name} is recorded, but not confirmed; repeat this command`));
+    throw error;
+  });
   if (host?.drain === undefined)
     throw new Failure(`the drain of ${name} has already ended`, 'see `rollcall events audit`');
   const uncovered = host.instances.filter((it) => !it.overridden && !namesOtherHost(it, host));

@@ -247,6 +247,10 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     return this.#closePromise;
   }
 
+  waitThroughOutages(timeoutMs: number): void {
+    this.#context.clientState.outageTimeoutMs = timeoutMs;
+  }
+
   stopWaitingForFunctions(): void {
     this.#recipeDeps.holders.stopWaiting();
   }

@@ -2,7 +2,7 @@
 
 import { basename } from 'node:path';
 import type { Client, OverrideView } from '../../client/index.js';
-import { describeUntil } from '../../common/format/units.js';
+import { describeDuration, describeUntil } from '../../common/format/units.js';
 import { findSimilarNames, formatDidYouMean } from '../../common/lib/did-you-mean.js';
 import { inlineCommand } from '../../common/lib/shell-quote.js';
 import { LOCAL_ONLY } from '../../common/model/regions.js';
@@ -31,6 +31,7 @@ import {
   parseDurationOrForever,
   parseInstanceNames,
 } from '../option-parsers.js';
+import { waitThroughOutages } from '../outages.js';
 import { note, printText } from '../output.js';
 
 const WAIT_MS_DEFAULT = 300_000;
@@ -41,8 +42,9 @@ const HELP = `
 With -- COMMAND: drains, waits until the callers know and their requests have ended, runs COMMAND, undrains, and returns
 when the instances are UP again. COMMAND must return only after the old server has stopped, as \`systemctl restart\` does.
 Agents and SDKs report their active requests; those of other callers get --delay. Streams get 30 s more.
-If it fails, the drain stays, and this command exits with its code. If an instance is not UP within --wait, the
-exit code is 124.`;
+A new instance of the same service and host counts for one that does not return, as after a restart on a free port.
+If COMMAND fails, the drain stays, and this command exits with its code and can be repeated. If an instance is not UP
+within --wait, the exit code is 124.`;
 
 type HostOptions = Flags & { readonly host?: string };
 type DrainOptions = HostOptions & DrainFlags & { readonly wait: number; readonly delay: number };
@@ -82,7 +84,7 @@ export function addDrain(program: Command): void {
       'maximum time for active requests, and for the instances to be UP after COMMAND',
       WAIT_MS_DEFAULT,
     )
-    .quickAction((client, names: readonly InstanceName[], options: DrainOptions) => {
+    .procedureAction((client, names: readonly InstanceName[], options: DrainOptions) => {
       checkSelection(names, options);
       const commandLine = getCommandLine(command);
       if (commandLine !== undefined) return drainAndRun(client, { names, commandLine }, options);
@@ -133,7 +135,7 @@ async function drainAndRun(
     );
   // Every reader of the service sees the reason, and the arguments may contain secrets.
   const reason = options.reason || `running ${basename(commandLine[0])}`;
-  const { host, force = false, dryRun = false, wait: waitMs, delay: delayMs } = options;
+  const { host, force = false, dryRun = false, wait: waitMs, delay: minMs } = options;
   const selection = host === undefined ? selectInstances(client, names) : selectHost(client, host);
   const drain = async (reason: string): Promise<void> => {
     if (host !== undefined) return drainHost(client, host, { ...options, reason });
@@ -142,10 +144,19 @@ async function drainAndRun(
     const impacts = await computeImpact(client, names);
     await waitUntilNotified(Math.max(...impacts.map(({ drainWaitMs }) => drainWaitMs)));
   };
-  const waitForRequests = (instances: readonly InstanceName[]) =>
-    waitForActiveRequests(client, instances, { timeoutMs: waitMs, log: note });
-  const procedure = { commandLine, reason, force, dryRun, delayMs, waitMs };
-  await new DrainProcedure(selection, { ...procedure, drain, waitForRequests }).run();
+  const waitForRequests = (instances: readonly InstanceName[]) => {
+    note(`waiting at least ${describeDuration(minMs)} for active requests to finish`);
+    return waitForActiveRequests(client, instances, { minMs, timeoutMs: waitMs, log: note });
+  };
+  const steps = { onConnected: () => waitThroughOutages(client), drain, waitForRequests };
+  await new DrainProcedure(selection, {
+    commandLine,
+    reason,
+    force,
+    dryRun,
+    waitMs,
+    ...steps,
+  }).run();
 }
 
 async function drainInstances(
@@ -155,6 +166,7 @@ async function drainInstances(
 ): Promise<void> {
   const { reason, force } = options;
   await checkInstancesKnown(client, names);
+  waitThroughOutages(client);
   const impacts = await computeImpact(client, names);
   checkForce(impacts, options);
   const now = wallMs();

@@ -10,12 +10,14 @@ import {
 } from '../../common/format/regions.js';
 import { count } from '../../common/format/units.js';
 import { sleep } from '../../common/lib/time/timeout.js';
+import { isRollcallError } from '../../common/model/errors.js';
 import { getCommandDeps } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { Failure } from '../errors.js';
 import { REASON_HELP } from '../instance-actions.js';
 import { toRegionsJson } from '../json-output.js';
 import { isDataFormat, parseEndpoints, parseName } from '../option-parsers.js';
+import { waitThroughOutages } from '../outages.js';
 import { type Column, note, printable, printObject, printTable, printText } from '../output.js';
 
 const POLL_MS = 200;
@@ -47,7 +49,7 @@ export function addRegions(program: Command): void {
     )
     .option('--reason <text>', REASON_HELP)
     .dryRun()
-    .quickAction(addRegion)
+    .procedureAction(addRegion)
     .examples([
       ['west --from w1:8655,w2:8655 --services web,search', 'also accepts a rebuilt west'],
     ]);
@@ -96,9 +98,9 @@ async function findLink(client: Client, region: string): Promise<RegionLink | un
 
 async function addRegion(client: Client, region: string, flags: AddFlags): Promise<void> {
   const { from: endpoints, services, reason, dryRun } = flags;
-  const dropped = (await findLink(client, region))?.imports.filter(
-    ({ service }) => !services.includes(service),
-  );
+  const previous = await findLink(client, region);
+  waitThroughOutages(client);
+  const dropped = previous?.imports.filter(({ service }) => !services.includes(service));
   const suffix = dropped?.length ? `; no longer imported: ${describeServiceNames(dropped)}` : '';
   if (dryRun)
     return printText(
@@ -106,7 +108,10 @@ async function addRegion(client: Client, region: string, flags: AddFlags): Promi
     );
   const revision = await client.admin.addRegion(region, { endpoints, services, reason });
   printText(`${region} added, revision ${revision}${suffix}`);
-  const { link, time } = await waitForImports(client, region);
+  const { link, time } = await waitForImports(client, region).catch((error: unknown) => {
+    if (isRollcallError(error)) note('the link stays, and `rollcall regions` shows its imports');
+    throw error;
+  });
   const loaded = link.imports.filter(({ unconfirmedSince }) => unconfirmedSince === 0);
   for (const { service, copies } of loaded)
     printText(`${service}: ${count(copies, 'copy', 'copies')}`);

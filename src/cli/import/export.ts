@@ -9,6 +9,7 @@ import { isRollcallError } from '../../common/model/errors.js';
 import { lastPathSegment, parentPath } from '../../common/model/path.js';
 import { EXIT, Exit } from '../errors.js';
 import { withPathHint } from '../hints/not-found.js';
+import { waitThroughOutages } from '../outages.js';
 import { note, writeBytes } from '../output.js';
 import {
   formatNodeLine,
@@ -21,8 +22,22 @@ import {
 const READ_DENIED_REASON = 'permission denied by its ACL';
 
 export async function runExport(client: Client, rootPath: string): Promise<void> {
+  const progress = { exportedCount: 0 };
+  try {
+    await exportNodes(client, rootPath, progress);
+  } catch (error) {
+    if (isRollcallError(error) && progress.exportedCount > 0)
+      note(`the output is incomplete, after ${progress.exportedCount} nodes; run the export again`);
+    throw error;
+  }
+}
+
+async function exportNodes(
+  client: Client,
+  rootPath: string,
+  progress: { exportedCount: number },
+): Promise<void> {
   const stats = new ImportStats();
-  let exportedCount = 0;
   let checkedCount = 0;
   let copyCount = 0;
   let pageCursor: string | undefined;
@@ -31,6 +46,7 @@ export async function runExport(client: Client, rootPath: string): Promise<void>
     const { nodes: listed, next } = await withPathHint(client, rootPath, () =>
       client.list(rootPath, listOptions),
     );
+    waitThroughOutages(client);
     const nodes = listed.filter(({ path }) => !isCopyPath(path));
     copyCount += listed.length - nodes.length;
     const checkedPaths = await findCheckedInstances(client, nodes);
@@ -43,7 +59,7 @@ export async function runExport(client: Client, rootPath: string): Promise<void>
       .filter((node) => node !== undefined)
       .map((node) => `${formatNodeLine(node)}\n`);
     await writeBytes(Buffer.from(lines.join('')));
-    exportedCount += lines.length;
+    progress.exportedCount += lines.length;
     pageCursor = next;
   } while (pageCursor !== undefined);
   const ephemeralSuffix =
@@ -52,7 +68,7 @@ export async function runExport(client: Client, rootPath: string): Promise<void>
   const copySuffix = copyCount > 0 ? `, ${copyCount} from other regions not exported` : '';
   const skippedSuffix = stats.skipped > 0 ? `, ${stats.skipped} skipped` : '';
   note(
-    `exported ${exportedCount} nodes${ephemeralSuffix}${checkedSuffix}${copySuffix}${skippedSuffix}`,
+    `exported ${progress.exportedCount} nodes${ephemeralSuffix}${checkedSuffix}${copySuffix}${skippedSuffix}`,
   );
   if (stats.skipped > 0) throw new Exit(EXIT.failure);
 }

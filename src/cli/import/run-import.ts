@@ -24,6 +24,7 @@ import { NO_AUTH, NO_NODE } from '../../protocols/zookeeper/jute/error-codes.js'
 import { GET_ACL, GET_CHILDREN, GET_DATA, SYNC } from '../../protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../protocols/zookeeper/jute/reader.js';
 import { EXIT, Exit, Failure, UsageError } from '../errors.js';
+import { waitThroughOutages } from '../outages.js';
 import { note, printLine } from '../output.js';
 import {
   formatNodeLine,
@@ -321,6 +322,7 @@ export class TreeWriter {
     const existingNodes = await Promise.all(
       enteredNodes.map(({ node }) => this.#readExisting(node.path)),
     );
+    if (enteredNodes.length > 0) waitThroughOutages(this.#client);
     for (const [i, copy] of enteredNodes.entries())
       planNodeImport(copy, existingNodes[i], this.#overwrite);
     const changes = steps.flatMap(({ type, copy }) =>

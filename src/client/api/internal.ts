@@ -56,6 +56,8 @@ export interface InternalClient extends Client {
    * Like `close`, but leaves the instances registered until their sessions expire or are resumed.
    */
   detach(): Promise<void>;
+  /** Ends `failFast`, and sets the timeout of later calls unless the client has its own. */
+  waitThroughOutages(timeoutMs: number): void;
   /** Makes a running or later close go on without the functions that run under locks. */
   stopWaitingForFunctions(): void;
   /**

@@ -187,7 +187,7 @@ export class Connection {
 
   call<T>(plan: OperationPlan<T>, options: CallOptions = {}): Promise<T> {
     const { timeoutMs = this.#options.timeoutMs } = options;
-    const operation = new Operation<T>(plan, timeoutMs);
+    const operation = new Operation<T>(plan, timeoutMs, this.#options.clientState.outageTimeoutMs);
     const promise = operation.createPromise();
     const rejection = this.#getRejection(operation.timeoutMs, options.signal);
     if (rejection !== undefined) operation.fail(rejection);
@@ -309,7 +309,7 @@ export class Connection {
     const queueWaitMs = getQueueWaitMs(!this.#outbox.isEmpty, this.sessionManager.timeoutMs);
     const waitMs = this.#stream.connect(nowMs, queueWaitMs);
     if (this.#stream.isOpen || waitMs === Number.POSITIVE_INFINITY) return;
-    if (failFast && clientState.haveAllEndpointsFailed)
+    if (failFast && clientState.mayFailFast)
       this.#outbox.giveUpAll((outcome) => unreachableError(outcome, clientState.lastError));
     this.#timer.fireBy(nowMs + waitMs);
   }

@@ -98,6 +98,8 @@ export interface ConnectionListener {
 }
 
 export class MemberConnections {
+  /** If set, it is the default timeout of calls, and they wait for a member despite `failFast`. */
+  outageTimeoutMs: number | undefined;
   readonly state = new ObservableValue<ClientState>('IDLE');
   readonly cluster: ClusterIdentity;
   /**
@@ -165,6 +167,11 @@ export class MemberConnections {
     if (this.#active?.firstResponseAtMs !== undefined || !endpoints.allFailed) return false;
     const code = this.lastError?.code;
     return (code !== 'UNAVAILABLE' && code !== 'TIMEOUT') || !endpoints.isWorthRetrying;
+  }
+
+  /** True if a client with the option `failFast` gives up now. */
+  get mayFailFast(): boolean {
+    return this.outageTimeoutMs === undefined && this.haveAllEndpointsFailed;
   }
 
   describe(): ClientDescription['endpoints'] {

@@ -105,7 +105,11 @@ export class Operation<T = unknown> implements DeadlineEntry {
   #reject: ((error: unknown) => void) | undefined;
   #onSettled: (() => void) | undefined;
 
-  constructor(plan: OperationPlan<T>, timeoutMs: number | undefined) {
+  constructor(
+    plan: OperationPlan<T>,
+    timeoutMs: number | undefined,
+    defaultMs = TIMEOUT_MS_DEFAULT,
+  ) {
     this.message = plan.message;
     this.isWrite = plan.isWrite;
     this.isSessionlessWrite = plan.isSessionlessWrite === true;
@@ -113,7 +117,7 @@ export class Operation<T = unknown> implements DeadlineEntry {
     this.bytes = plan.bytes;
     this.parseResponse = plan.parseResponse;
     this.hasDefaultTimeout = timeoutMs === undefined;
-    this.timeoutMs = timeoutMs === undefined ? TIMEOUT_MS_DEFAULT : timeoutMs;
+    this.timeoutMs = timeoutMs === undefined ? defaultMs : timeoutMs;
   }
 
   /** Creates the promise for the operation's result. Must be called only once. */

@@ -93,9 +93,9 @@ export class UnaryCalls {
     const sizeError = validateRequestSize(bytes);
     if (sizeError !== undefined) throw sizeError;
     if (signal?.aborted === true) throw abortedError(signal);
-    const { time } = this.#options;
+    const { time, clientState } = this.#options;
     const factor = 1 + Math.floor(bytes / BYTES_PER_TIMEOUT);
-    const timeoutMs = givenMs ?? factor * TIMEOUT_MS_DEFAULT;
+    const timeoutMs = givenMs ?? factor * (clientState.outageTimeoutMs ?? TIMEOUT_MS_DEFAULT);
     const timing: CallTiming = {
       timeoutMs,
       memberMsMax: factor * (call.memberMsMax ?? MEMBER_TIMEOUT_MS),
@@ -337,7 +337,7 @@ class RetryingUnaryCall<Request, Response> {
       const channel = clientState.getActiveChannel();
       if (typeof channel !== 'number' && clientState.isClusterVerified) return channel;
       if (clientState.state.value === 'CLOSED') throw clientClosedError(this.outcome);
-      if (failFast && clientState.haveAllEndpointsFailed)
+      if (failFast && clientState.mayFailFast)
         throw unreachableError(this.outcome, clientState.lastError);
       if (typeof channel === 'number') await sleep(time, channel, this.#limit);
       else await this.#waitForClusterCheck();

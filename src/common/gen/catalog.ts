@@ -617,6 +617,8 @@ export interface Departure {
   readonly actor: string;
   /** The reason given by the operator, or a note that the instance's token expired. */
   readonly actorReason: string;
+  /** Name of the instance's host. Empty if it had none, and in records before cluster version 14. */
+  readonly host: string;
 }
 
 export interface DeparturesResponse {

@@ -4,6 +4,9 @@ import { UsageError } from '../../../src/cli/errors.js';
 import { ACTIVE_REPORT_TTL_MS } from '../../../src/common/model/limits.js';
 import { setUp, WAIT } from '../../support/cli/drain.js';
 
+/** A younger member says that it may lack reports of active requests, which prolongs the wait. */
+const SETTLED = { uptimeMs: ACTIVE_REPORT_TTL_MS };
+
 describe.each(['web/a', '--host host1'])('`drain %s -- COMMAND`', (target) => {
   test('runs COMMAND once callers know of the drain, and returns when the check has passed', async () => {
     const { server, read, readState, register, cli, run, command } = await setUp();
@@ -33,9 +36,8 @@ describe.each(['web/a', '--host host1'])('`drain %s -- COMMAND`', (target) => {
   });
 
   test('runs COMMAND only after the request that a caller has on the instance', async () => {
-    const { harness, client, server, register, cli, run, command } = await setUp();
+    const { client, server, register, cli, run, command } = await setUp(SETTLED);
     await register();
-    await harness.time.advance(ACTIVE_REPORT_TTL_MS);
     const web = await client.discover('web').ready({ min: 2 });
     using _other = web.acquire({ exclude: ['a'] });
     const request = web.acquire({ exclude: ['b'] });
@@ -91,6 +93,26 @@ describe.each(['web/a', '--host host1'])('`drain %s -- COMMAND`', (target) => {
     server.onCommand = () => run(`drain ${target} --reason disk`);
     await expect(run(`drain ${target} --`, ...command)).rejects.toThrow(/drained by.*disk/);
     expect(await read()).toMatchObject({ state: 'DRAINING', override: { reason: 'disk' } });
+  });
+
+  test('takes over from an attempt that has not started COMMAND, which then runs nothing', async () => {
+    const { client, server, readState, register, cli, run, command } = await setUp(SETTLED);
+    await register();
+    const request = (await client.discover('web').ready({ min: 2 })).acquire({ exclude: ['b'] });
+    let runCount = 0;
+    server.onCommand = async () => void runCount++;
+    const countWaits = () => cli.printed.match(/waiting for 1 active request/g)?.length;
+    const first = run(`drain ${target} --`, ...command).catch(String);
+    await expect.poll(countWaits, WAIT).toBe(1);
+    const second = run(`drain ${target} --`, ...command);
+    await expect.poll(countWaits, WAIT).toBe(2);
+    request.report('ok');
+    await second;
+    expect([await first, runCount, await readState()]).toEqual([
+      expect.stringContaining('meanwhile been drained'),
+      1,
+      'UP',
+    ]);
   });
 
   test('runs only one of two overlapping commands', async () => {
@@ -152,6 +174,43 @@ test('`drain --host -- COMMAND` waits for an instance that returns under another
   await client.register('web', at(2));
   await done;
   expect(cli.printed).not.toContain('warning');
+});
+
+describe('`drain SERVICE/ID -- COMMAND` for a server that returns under another ID', () => {
+  const at = (port: number, address = '10.0.0.7') => ({ address, port });
+
+  test('accepts only a new, healthy instance of the same host, and leaves no drain', async () => {
+    const { client, server, cli, run, command } = await setUp();
+    const old = await client.register('web', at(1));
+    await client.register('web', at(2));
+    server.onCommand = async () => {
+      await old.close();
+      await client.register('web', at(3, '10.0.0.8'));
+    };
+    const done = run(`drain web/${old.id} --`, ...command);
+    await expect.poll(() => cli.printed, WAIT).toContain(`web/${old.id} is not registered`);
+    const next = await client.register('web', at(4), { state: 'STARTING' });
+    await expect.poll(() => cli.printed, WAIT).toContain(`web/${next.id} is STARTING`);
+    await next.setState('UP');
+    await done;
+    expect(cli.printed).toContain(`web/${next.id} serves in place of web/${old.id}`);
+    expect(await client.admin.overrides()).toEqual([]);
+  });
+
+  test('needs a successor for each instance, and finds them when it is repeated', async () => {
+    const { client, server, run, command } = await setUp();
+    const start = (port: number) => client.register('web', at(port), { host: 'node7' });
+    const old = [await start(1), await start(2)];
+    const line = `drain web/${old[0]!.id} web/${old[1]!.id} --wait 500ms --`;
+    server.onCommand = async () => {
+      for (const registration of old) await registration.close();
+      await start(3);
+    };
+    await expect(run(line, ...command)).rejects.toMatchObject({ code: 124 });
+    server.onCommand = async () => void (await Promise.all([start(4), start(5)]));
+    await run(line, ...command);
+    expect(await client.admin.overrides()).toEqual([]);
+  });
 });
 
 test('`drain -- COMMAND` warns without a check, and does not trust a probe that is not repeated', async () => {

@@ -15,12 +15,13 @@ export const WAIT = { timeout: WAIT_TIMEOUT_MS, interval: 10 };
 const HOUR_MS = 3_600_000;
 
 /** Starts a cluster with web/b, and the server of web/a. Its checks have an interval of an hour. */
-export async function setUp() {
+export async function setUp({ uptimeMs = 0 } = {}) {
   const harness = await Harness.start({
     checkNetworks: '127.0.0.1',
     extraListeners: [startConsulServer],
   });
   onTestFinished(() => harness.stop());
+  if (uptimeMs > 0) await harness.time.advance(uptimeMs);
   const client = connect(harness.address);
   onTestFinished(() => client.close());
   await client.register('web', { address: '10.0.0.2', port: 80 }, { id: 'b' });
@@ -80,7 +81,6 @@ export async function setUp() {
   const script = `require('http').get('http://127.0.0.1:${port}/command', () => process.exit())`;
   const command = [process.execPath, '-e', script];
   return {
-    harness,
     client,
     server,
     port,

@@ -12,7 +12,7 @@ export function addApply(program: Command): void {
     .option('--force', 'allow deregistering over 30 % of a service, or too low a quota')
     .option('--reason <text>', REASON_HELP)
     .dryRun()
-    .quickAction(async (client, flags: ApplyFlags) =>
+    .procedureAction(async (client, flags: ApplyFlags) =>
       (await import('./run.js')).runApply(command, client, flags),
     )
     .examples([
@@ -31,7 +31,7 @@ export function addExport(program: Command): void {
   const command = program.child('export', 'write the YAML files that `apply` reads');
   command
     .argument('[directory]', 'a new or empty directory (default: standard output)')
-    .quickAction(async (client, directory: string | undefined) =>
+    .procedureAction(async (client, directory: string | undefined) =>
       (await import('./run.js')).runExport(command, client, directory),
     )
     .examples([['config', 'one file for each namespace, and a JSON Schema']]);

@@ -6,6 +6,7 @@ import { DEFAULT_NAMESPACE } from '../../../common/model/namespace.js';
 import { type Command, type Flags, openClient } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 import { warnOfUnknownIssuer } from '../../hints/unknown-issuer.js';
+import { waitThroughOutages } from '../../outages.js';
 import { note, printLine, printText } from '../../output.js';
 import { checkStorageReserve } from '../quota.js';
 import { splitIntoBatches } from './batches.js';
@@ -25,7 +26,7 @@ export interface ApplyFlags extends Flags {
 
 export function runApply(command: Command, client: Client, flags: ApplyFlags): Promise<void> {
   const { file, prune = false, force = false } = flags;
-  return withNamespaceClients(command, async (getClient) => {
+  return withNamespaceClients(command, client, async (getClient) => {
     const state = await readClusterState(client, getClient);
     const declarations = withFileErrors('read', 'nothing was changed; check the path', () =>
       readDeclarations(file, state.scope),
@@ -94,7 +95,7 @@ export function runExport(
   client: Client,
   directory: string | undefined,
 ): Promise<void> {
-  return withNamespaceClients(command, async (getClient) => {
+  return withNamespaceClients(command, client, async (getClient) => {
     const state = await readClusterState(client, getClient);
     if (!state.rules.has(state.scope))
       note(
@@ -128,6 +129,7 @@ async function printDiff(change: Change): Promise<void> {
 /** Keeps only the latest client open, because a cluster may have hundreds of namespaces. */
 async function withNamespaceClients(
   command: Command,
+  mainClient: Client,
   action: (getClient: GetClient) => Promise<void>,
 ): Promise<void> {
   let latest: { readonly namespace: string; readonly client: Client } | undefined;
@@ -135,6 +137,8 @@ async function withNamespaceClients(
     if (latest?.namespace !== namespace) {
       await latest?.client.close();
       latest = { namespace, client: await openClient(command, namespace) };
+      // The main client has read the namespaces by now.
+      for (const client of [mainClient, latest.client]) waitThroughOutages(client);
     }
     return latest.client;
   }).finally(() => latest?.client.close());

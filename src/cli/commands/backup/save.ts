@@ -11,15 +11,19 @@ import { findTls } from '../../../client/find-endpoints.js';
 import { LOAD_BALANCER_ATTEMPTS } from '../../../client/limits.js';
 import { type BackupHeader, decodeBackupHeader } from '../../../common/codec/checkpoint.js';
 import { describeSize } from '../../../common/format/units.js';
+import { sleep } from '../../../common/lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../../common/model/errors.js';
 import { services } from '../../../common/rpc/service-definitions.js';
 import { encodeBackupFile, STDIO_PATH, writeBackup } from '../../../server/backup/backup-file.js';
+import { getCommandDeps } from '../../command-deps.js';
 import { EXIT, Exit, Failure, UsageError } from '../../errors.js';
 import { onSignals, terminationSignals } from '../../exec/signals.js';
 import { diagnoseEndpoints } from '../../hints/connection-failure.js';
+import { OUTAGE_TIMEOUT_MS } from '../../outages.js';
 import { note, printable, printLine, writeBytes } from '../../output.js';
 
 const PROGRESS_INTERVAL_MS = 200;
+const RETRY_INTERVAL_MS = 1_000;
 /**
  * Paths that mean standard output. A backup to one of them is streamed rather than written by
  * atomic rename, and status messages go to standard error instead.
@@ -44,20 +48,25 @@ export async function saveBackup(file: string, endpoints: readonly string[]): Pr
     interruptController.abort();
   });
   const backupHeaders: BackupHeader[] = [];
-  const blocks = captureHead(fetchBackup(endpoints, interruptController.signal), backupHeaders);
+  const { signal } = interruptController;
   const progress = new ProgressLine();
+  const save = (): Promise<number> => {
+    const blocks = captureHead(fetchBackup(endpoints, signal), backupHeaders);
+    if (isStdout) return writeToStdout(blocks);
+    return writeBackup(file, blocks, (bytesWritten) => progress.show(bytesWritten));
+  };
+  // Only a file can be started again: a pipe has passed its bytes on.
+  const mayRestart = (): boolean => !hasNothingToRemove && backupHeaders.length > 0;
   try {
-    const bytes = await (isStdout
-      ? writeToStdout(blocks)
-      : writeBackup(file, blocks, (bytesWritten) => progress.show(bytesWritten)));
+    const bytes = await restartAfterFailure(save, mayRestart, signal);
     progress.end();
-    const [{ cluster, meta }] = backupHeaders as [BackupHeader];
+    const { cluster, meta } = backupHeaders.at(-1)!;
     const summary = `${printable(cluster)} at revision ${meta.snapshot.index}, ${describeSize(bytes)}`;
     if (isStdout) note(`saved ${summary}`);
     else printLine(`saved ${summary}, to ${file}`);
   } catch (error) {
     progress.end();
-    if (interruptController.signal.aborted) throw new Exit(EXIT.interrupted);
+    if (signal.aborted) throw new Exit(EXIT.interrupted);
     throw backupHeaders.length > 0
       ? toInterruptedError(error)
       : await toStartError(error, endpoints);
@@ -66,12 +75,33 @@ export async function saveBackup(file: string, endpoints: readonly string[]): Pr
   }
 }
 
+/** Starts a backup again if its member fails, until the cluster has had the time to recover. */
+async function restartAfterFailure(
+  save: () => Promise<number>,
+  mayRestart: () => boolean,
+  signal: AbortSignal,
+): Promise<number> {
+  const { time } = getCommandDeps();
+  for (let deadlineMs: number | undefined; ; await sleep(time, RETRY_INTERVAL_MS, signal)) {
+    signal.throwIfAborted();
+    try {
+      return await save();
+    } catch (error) {
+      if (!isRollcallError(error) || !error.retryable || !mayRestart()) throw error;
+      if (deadlineMs === undefined) note(printable(`starting the backup again: ${error.message}`));
+      deadlineMs ??= time.nowMs() + OUTAGE_TIMEOUT_MS;
+      if (time.nowMs() >= deadlineMs) throw error;
+    }
+  }
+}
+
 async function* captureHead(
   blocks: AsyncIterable<Uint8Array>,
   backupHeaders: BackupHeader[],
 ): AsyncGenerator<Uint8Array> {
+  const previousCount = backupHeaders.length;
   for await (const block of blocks) {
-    if (backupHeaders.length === 0) backupHeaders.push(decodeBackupHeader(block)!);
+    if (backupHeaders.length === previousCount) backupHeaders.push(decodeBackupHeader(block)!);
     yield block;
   }
 }

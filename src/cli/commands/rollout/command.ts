@@ -250,7 +250,13 @@ async function runStart(
     client.instances(service, LOCAL_ONLY),
     client.traffic(service),
   ]);
-  const { rollout, warning } = await changeRollout(client, service, change, { force: flags.force });
+  const { rollout, warning } = await changeRollout(client, service, change, {
+    force: flags.force,
+  }).catch((error: unknown) => {
+    if (isRollcallError(error) && error.outcome === 'unknown')
+      note('the rollout may have begun; if so, a repeat of this command continues it');
+    throw error;
+  });
   if (warning !== undefined) note(warning);
   const healthy = instances.filter((it) => isCapacity(it) && isNewVersion(it, rollout.split));
   const healthyCount = route(healthy).endpoints.length;
@@ -360,8 +366,8 @@ async function displayProgress(
     try {
       await reportOutcome(client, service, await watchRollout(deps, rollout, signal));
     } catch (error) {
+      if (signal.aborted || isRollcallError(error)) note(describeDetached(service, rollout));
       if (!signal.aborted) throw error;
-      note(describeDetached(service, rollout));
     }
   });
 }

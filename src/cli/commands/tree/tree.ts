@@ -26,6 +26,7 @@ import {
   parseCount,
   parsePath,
 } from '../../option-parsers.js';
+import { PROCEDURE_TIMEOUT_TEXT } from '../../outages.js';
 import {
   type Column,
   note,
@@ -255,7 +256,7 @@ function addExport(program: Command): void {
   program
     .child('export', 'print a subtree as newline-delimited JSON, for `tree import`')
     .argument('<path>', 'root of the subtree', parsePath)
-    .clientAction(async (client, path: string) =>
+    .procedureAction(async (client, path: string) =>
       (await import('../../import/export.js')).runExport(client, path),
     )
     .examples([
@@ -284,6 +285,7 @@ function addImport(program: Command): void {
       parsePath,
     )
     .option('--overwrite', 'overwrite data and ACLs that differ')
+    .timeout(PROCEDURE_TIMEOUT_TEXT)
     .action(async (file: string | undefined, flags: ImportFlags) => {
       if ((file === undefined) === (flags.from === undefined))
         throw new UsageError(

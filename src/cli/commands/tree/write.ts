@@ -31,6 +31,7 @@ import {
   parseNewPath,
   parsePath,
 } from '../../option-parsers.js';
+import { waitThroughOutages } from '../../outages.js';
 import { note, printable, printResult, printText } from '../../output.js';
 import { listNodes } from '../../paginated-listing.js';
 import { readPayload } from '../../values/node-data.js';
@@ -309,7 +310,7 @@ export function addRemove(group: Command): void {
     .option('-r, --recursive', 'also remove all descendants')
     .option('--reason <text>', 'shown by `rollcall tree history`')
     .dryRun()
-    .quickAction(runRemove)
+    .procedureAction(runRemove)
     .ifVersion('only if the node has this version')
     .examples([
       ['/config/limits', 'remove a node that has no children'],
@@ -434,11 +435,17 @@ async function removeSubtree(
 ): Promise<RemovalProgress> {
   const progress: RemovalProgress = { auditInfo, nodes: 0, changes: 0, revision: 0 };
   if (await tryRemoveAtomically(client, path, progress)) return progress;
+  waitThroughOutages(client);
   await checkNoCopies(client, path);
   note('too large to remove atomically: removing it in batches');
   const timer = setInterval(() => note(`${progress.nodes} nodes removed`), PROGRESS_MS);
   try {
     await removeInBatches(client, path, progress);
+  } catch (error) {
+    note(
+      `before the failure: ${count(progress.nodes, 'node')} removed; repeat this command to continue`,
+    );
+    throw error;
   } finally {
     clearInterval(timer);
   }
