@@ -50,8 +50,8 @@ import { acquire, openLockSession } from '../../../../support/state/key-locks.js
 import { createRandom, makeBatchFromEntries } from '../../../../support/storage/wal-support.js';
 import { DELEGATOR_BODIES, DELEGATOR_ROWS } from './delegator-examples.js';
 import { OPERATOR_BODIES, OPERATOR_ROWS } from './operator-examples.js';
-import { RECHECK_BODIES, RECHECK_ROWS } from './recheck-examples.js';
 import { PRIMARY_ROWS } from './primary-examples.js';
+import { RECHECK_BODIES, RECHECK_ROWS } from './recheck-examples.js';
 import { REGION_BODIES, REGION_ROWS } from './region-examples.js';
 
 const MEMBER = asMemberId('1111111122222222');
