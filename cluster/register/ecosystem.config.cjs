@@ -8,8 +8,8 @@ module.exports = {
       args: 'register web -- ./web',
       // Only rollcall gets the stop signal, and forwards it after the drain.
       treekill: false,
-      // The default of 1.6 s would end the drain early.
-      kill_timeout: 30_000,
+      // The default of 1.6 s would end the drain early; see docs/reference/drain-wait.md.
+      kill_timeout: 150_000,
     },
   ],
 };

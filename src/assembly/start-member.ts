@@ -32,6 +32,7 @@ import {
   type ProtocolServerConfig,
   scopeToNamespace,
 } from '../protocols/api/protocol-adapter.js';
+import { SavedLags } from '../server/member/clients/saved-lags.js';
 import { createDenialLogger, createRejectionLogger } from '../server/member/condition-logger.js';
 import { ConnectionLimiter } from '../server/member/connection-limiter.js';
 import {
@@ -259,6 +260,7 @@ interface MemberRuntime {
   readonly api: ApiContext;
   readonly protocolServers: readonly ProtocolServer[];
   readonly stopTasks: Cancel;
+  readonly savedLags: SavedLags;
   readonly transport: SocketTransport;
   readonly storage: MemberStorage;
   readonly diskSpace: DiskSpace;
@@ -340,6 +342,8 @@ async function runStartup(startup: StartupContext): Promise<MemberRuntime> {
   cleanups.push(async () => api.close());
   await api.issuerKeys.start(createIssuerKeyStore(createFileDisk(config.dataDir), logger));
   cleanups.push(() => api.issuerKeys.stop());
+  const savedLags = await restoreLags(startup, assembled);
+  cleanups.push(() => savedLags.stop());
   await initializeAccessIfNeeded(startup, assembled, api);
   const protocolServers = await startProtocolServers(startup, {
     service: member,
@@ -347,7 +351,22 @@ async function runStartup(startup: StartupContext): Promise<MemberRuntime> {
     diagnostics: selfCheck,
   });
   const stopTasks = startTasks(startup, assembled);
-  return { assembled, api, protocolServers, stopTasks, transport, storage, diskSpace };
+  return { assembled, api, protocolServers, stopTasks, savedLags, transport, storage, diskSpace };
+}
+
+async function restoreLags(
+  { config, shared }: StartupContext,
+  { member: { core } }: AssembledMember,
+): Promise<SavedLags> {
+  const savedLags = new SavedLags({
+    disk: createFileDisk(config.dataDir),
+    time: shared.time,
+    logger: config.logger,
+    drainWaits: core.parts.clients.drainWaits,
+    hasQuorum: () => core.hasQuorum,
+  });
+  await savedLags.start();
+  return savedLags;
 }
 
 async function initializeAccessIfNeeded(
@@ -613,6 +632,7 @@ async function shutDownGracefully(runtime: MemberRuntime): Promise<void> {
   await Promise.all(protocolServers.map((server) => server.close(LISTENER_CLOSE_TIMEOUT_MS)));
   runtime.api.close();
   await runtime.api.issuerKeys.stop();
+  await runtime.savedLags.stop();
   assembled.member.stop();
   await closeTransportAndStorage(runtime);
 }
@@ -627,6 +647,7 @@ async function shutDownImmediately(runtime: MemberRuntime): Promise<void> {
   await Promise.all(protocolServers.map((server) => server.close(0)));
   runtime.api.close();
   await runtime.api.issuerKeys.stop();
+  await runtime.savedLags.stop();
   await assembled.checkpointer.suspend();
   await closeTransportAndStorage(runtime);
 }

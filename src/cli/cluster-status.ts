@@ -314,6 +314,12 @@ export interface ServicesStatus {
   readonly rollouts?: readonly ServiceRollout[] | undefined;
   /** The services whose versions need attention. Those that only have idle instances come last. */
   readonly versions?: readonly (VersionSummary & { readonly service: string })[] | undefined;
+  /** The readers that a service's drain does not wait for, slowest first. */
+  readonly cutOffReaders?: readonly ServiceReader[] | undefined;
+}
+
+export interface ServiceReader extends api.CutOffReader {
+  readonly service: string;
 }
 
 /** An instance that is younger than its drain, which may have been meant for a predecessor. */
@@ -393,6 +399,9 @@ export async function readServicesStatus(
           : [],
       )
       .sort((a, b) => Number(isMisrouted(b)) - Number(isMisrouted(a))),
+    cutOffReaders: services
+      ?.flatMap(({ service, cutOffReader }) => (cutOffReader ? { service, ...cutOffReader } : []))
+      .sort((a, b) => b.lagMs - a.lagMs),
   };
 }
 

@@ -68,6 +68,7 @@ export type { MemberAction } from '../common/model/membership.js';
 export type { AclEntry, NodeKind, NodeStat, Override, TreeNode } from '../common/model/node.js';
 export type { CheckFunction, PeriodicCheck } from '../common/model/periodic-check.js';
 export type { PrimaryStatus } from '../common/model/primary.js';
+export type { CutOffReader } from '../common/model/reader-lag.js';
 export type {
   ImportState,
   ImportStatus,

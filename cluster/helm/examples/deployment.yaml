@@ -26,8 +26,9 @@ spec:
       serviceAccountName: web
       # Service link variables would be named ROLLCALL_…, and collide with the settings.
       enableServiceLinks: false
-      # Covers preStop (5 s), callers that poll (up to 20 s) and active requests (7 s).
-      terminationGracePeriodSeconds: 40
+      # Covers preStop, the longest drain wait (docs/reference/drain-wait.md) and active requests.
+      # The pod ends as soon as its server has drained.
+      terminationGracePeriodSeconds: 150
       containers:
         - name: web
           image: registry.example.com/web:1.0.0

@@ -5,10 +5,21 @@
  */
 import { getMinDrainWaitMs, MIN_DRAIN_WAIT_FIELD } from '../codec/balancing-fields.js';
 import type { Clock } from '../lib/environment.js';
-import { DRAIN_WAIT_MS_MAX, DRAIN_WAIT_MS_MIN, POLLER_IDLE_TIMEOUT_MS } from '../model/limits.js';
-import { LAG_SCOPES, type Lag, type LagScope } from '../model/reader-lag.js';
+import {
+  CACHING_DRAIN_WAIT_MS_MAX,
+  DRAIN_WAIT_MS_MAX,
+  DRAIN_WAIT_MS_MIN,
+  POLLER_IDLE_TIMEOUT_MS,
+} from '../model/limits.js';
+import {
+  type CutOffReader,
+  LAG_SCOPES,
+  type Lag,
+  type LagScope,
+  type SharedLags,
+} from '../model/reader-lag.js';
 import { type InstanceRead, LagMeter } from './lag-meter.js';
-import { LagTable } from './lag-table.js';
+import { LagTable, toLagKey } from './lag-table.js';
 
 /** Maximum number of services whose lags a member sends to its peers one by one, twice a second. */
 export const SHARED_LAGS_MAX = 64;
@@ -54,6 +65,15 @@ export class DrainWaits {
     return this.#get(root, service, LAG_SCOPES);
   }
 
+  /** Returns the slowest reader of the service, if the wait is shorter than its lag. */
+  findCutOffReader(root: string, service: string): CutOffReader | undefined {
+    const [slowest] = this.#lags.find(root, service, LAG_SCOPES);
+    if (slowest === undefined || toWaitMs(slowest) === slowest.lagMs) return undefined;
+    const { reader, lagMs } = slowest;
+    const { waitMs: drainWaitMs } = this.get(root, service);
+    return lagMs > drainWaitMs ? { reader, lagMs, drainWaitMs } : undefined;
+  }
+
   /**
    * Returns the lag of this cluster, as a reader of a service that it imports from another region.
    * Its scope there is `local`, which no link passes on, so that links cannot form a feedback loop.
@@ -62,7 +82,8 @@ export class DrainWaits {
     const { waitMs } = this.#get(root, service, isFailover ? ['default', 'named'] : ['named']);
     const lagMs = Math.min(waitMs + IMPORT_DELAY_MS, POLLER_IDLE_TIMEOUT_MS);
     const reader = `region ${region}`;
-    return { root, service, scope: 'local', lagMs, ttlMs: POLLER_IDLE_TIMEOUT_MS, reader };
+    const ttlMs = POLLER_IDLE_TIMEOUT_MS;
+    return { root, service, scope: 'local', lagMs, ttlMs, reader, isCaching: true };
   }
 
   /** Returns the lags for this member's peers. Those that do not fit count for all services. */
@@ -71,23 +92,42 @@ export class DrainWaits {
     const lags = this.#lags
       .sweep()
       .flatMap((group) => group.find(({ ttlMs }) => ttlMs > 2 * HOP_MS) ?? [])
-      .sort((a, b) => b.lagMs - a.lagMs);
-    const omitted = Map.groupBy(
-      lags.splice(SHARED_LAGS_MAX),
-      ({ root, scope }) => `${scope}/${root}`,
-    );
-    for (const [longest] of omitted.values()) lags.push({ ...longest!, service: undefined });
+      .sort(compareWaits);
+    const omitted = lags.splice(SHARED_LAGS_MAX).map((lag) => ({ ...lag, service: undefined }));
+    for (const [longest] of Map.groupBy(omitted, toLagKey).values()) lags.push(longest!);
     return lags.map((lag) => ({ ...lag, ttlMs: lag.ttlMs - HOP_MS }));
   }
 
+  /** Returns `listShared` as the fields of a status message. */
+  toSharedLags(): SharedLags {
+    const lags = this.listShared();
+    const caching = lags.filter(({ isCaching }) => isCaching);
+    const readerLags = [...caching, ...lags.filter(({ isCaching }) => !isCaching)];
+    return { readerLags, cachingLagCount: caching.length };
+  }
+
+  mergeShared({ readerLags = [], cachingLagCount = 0 }: SharedLags): void {
+    for (const [i, lag] of readerLags.entries())
+      this.merge({ ...lag, isCaching: i < cachingLagCount });
+  }
+
   #get(root: string, service: string, scopes: readonly LagScope[]): DrainWait {
-    const lag = this.#lags.findLongest(root, service, scopes);
-    const waitMs = Math.min(lag?.lagMs ?? DRAIN_WAIT_MS_MIN, DRAIN_WAIT_MS_MAX);
+    const [lag] = this.#lags.find(root, service, scopes).sort(compareWaits);
+    const waitMs = lag ? toWaitMs(lag) : DRAIN_WAIT_MS_MIN;
     const floorMs = getMinDrainWaitMs(this.#getFields(root, service));
     return floorMs > waitMs
       ? { waitMs: floorMs, cause: `the setting ${MIN_DRAIN_WAIT_FIELD}` }
       : { waitMs, cause: lag?.reader };
   }
+}
+
+function toWaitMs({ lagMs, isCaching }: Lag): number {
+  return Math.min(lagMs, isCaching ? CACHING_DRAIN_WAIT_MS_MAX : DRAIN_WAIT_MS_MAX);
+}
+
+/** Orders lags by the wait that they cause, longest first. */
+function compareWaits(a: Lag, b: Lag): number {
+  return toWaitMs(b) - toWaitMs(a) || b.lagMs - a.lagMs;
 }
 
 interface Importer {

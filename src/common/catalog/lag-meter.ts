@@ -36,7 +36,8 @@ export class LagMeter {
     const address = identities.find((identity) => identity.startsWith('ip:'))?.slice('ip:'.length);
     const { protocol, userAgent } = freshness;
     const reader = `${protocol} client${address ? ` at ${address}` : ''}${userAgent ? ` (${userAgent})` : ''}`;
-    return { root, service, scope, lagMs, ttlMs: POLLER_IDLE_TIMEOUT_MS, reader };
+    const isCaching = freshness.type === 'throttled' || freshness.estimateLagMs !== undefined;
+    return { root, service, scope, lagMs, ttlMs: POLLER_IDLE_TIMEOUT_MS, reader, isCaching };
   }
 
   /**
@@ -47,18 +48,19 @@ export class LagMeter {
     { root, service = '', region = '', identities }: InstanceRead,
     poll: Polling,
   ): number {
-    const { protocol, userAgent = '', connection, minLagMs = 0 } = poll;
+    const { protocol, userAgent = '', connection, estimateLagMs } = poll;
     const nowMs = this.#clock.nowMs();
     const key = hash32(
       `${root}/${service}/${region}/${protocol}/${identities.join()}/${userAgent}`,
     );
-    // A poller that cannot be measured may be the slowest.
-    const intervalMs = this.#byProgram.record(key, nowMs) ?? DRAIN_WAIT_MS_MAX;
+    const intervalMs = this.#byProgram.record(key, nowMs);
     const onConnectionMs = connection && this.#getPollTimes(connection).record(key, nowMs);
+    // A poller that cannot be measured may be the slowest.
+    if (intervalMs === undefined) return estimateLagMs?.(undefined) ?? DRAIN_WAIT_MS_MAX;
     const longestMs = Math.ceil(Math.max(intervalMs, onConnectionMs ?? 0));
+    if (estimateLagMs) return estimateLagMs(longestMs);
     // Like a notification, the next response must reach the poller, and its last call the server.
-    const lagMs = longestMs > DRAIN_WAIT_MS_MIN ? longestMs + DRAIN_WAIT_MS_MIN : 0;
-    return Math.max(minLagMs, lagMs);
+    return longestMs > DRAIN_WAIT_MS_MIN ? longestMs + DRAIN_WAIT_MS_MIN : 0;
   }
 
   #getPollTimes(connection: object): PollTimes {

@@ -24,13 +24,13 @@ export class LagTable {
   }
 
   merge(lag: Lag): void {
-    const isFull = this.#entries.size >= LAGGING_SERVICES_MAX && !this.#entries.has(toKey(lag));
+    const isFull = this.#entries.size >= LAGGING_SERVICES_MAX && !this.#entries.has(toLagKey(lag));
     const service = isFull ? undefined : lag.service;
     const reader = lag.reader.slice(0, READER_CHARACTERS_MAX).toWellFormed();
     const nowMs = this.#clock.nowMs();
     const untilMs = nowMs + Math.min(lag.ttlMs, POLLER_IDLE_TIMEOUT_MS);
     const entry = { lag: { ...lag, service, reader }, untilMs };
-    const key = toKey(entry.lag);
+    const key = toLagKey(entry.lag);
     const candidates = [entry, ...(this.#entries.get(key) ?? [])]
       .filter((it) => it.untilMs > nowMs)
       .sort((a, b) => b.lag.lagMs - a.lag.lagMs || b.untilMs - a.untilMs);
@@ -44,18 +44,17 @@ export class LagTable {
     this.#entries.set(key, kept);
   }
 
-  /** Returns the longest lag among the readers of the service, and those of all services. */
-  findLongest(root: string, service: string, scopes: readonly LagScope[]): Lag | undefined {
-    return scopes
-      .flatMap((scope) => [
-        toKey({ root, service, scope }),
-        toKey({ root, service: undefined, scope }),
-      ])
-      .flatMap((key) => this.#list(key))
-      .sort((a, b) => b.lagMs - a.lagMs)[0];
+  /** Returns the lags of the service's readers and of those of all services, longest first. */
+  find(root: string, service: string, scopes: readonly LagScope[]): Lag[] {
+    const lags: Lag[] = [];
+    for (const scope of scopes)
+      for (const isCaching of [true, false])
+        for (const name of [service, undefined])
+          lags.push(...this.#list(toLagKey({ root, service: name, scope, isCaching })));
+    return lags.sort((a, b) => b.lagMs - a.lagMs);
   }
 
-  /** Returns the lags of each service and scope, longest first, and forgets those that have ended. */
+  /** Returns the lags of each key, longest first, and forgets those that have ended. */
   sweep(): (readonly Lag[])[] {
     const groups: (readonly Lag[])[] = [];
     for (const key of this.#entries.keys()) {
@@ -86,6 +85,12 @@ export class LagTable {
   }
 }
 
-function toKey({ root, service = '', scope }: Pick<Lag, 'root' | 'service' | 'scope'>): string {
-  return `${scope}/${root}/${service}`;
+/** Caching readers have keys of their own, because a longer lag of another may cause a shorter wait. */
+export function toLagKey({
+  root,
+  service = '',
+  scope,
+  isCaching,
+}: Omit<Lag, 'lagMs' | 'ttlMs' | 'reader'>): string {
+  return `${isCaching ? 'caching' : 'other'}/${scope}/${root}/${service}`;
 }

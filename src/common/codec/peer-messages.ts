@@ -341,7 +341,7 @@ const SPLIT_REPORTS_REQUEST = {
   requestedAtMs: COUNT,
 };
 
-const LAG = structCodec<Lag>({
+const LAG = structCodec<Omit<Lag, 'isCaching'>>({
   root: TEXT,
   service: optional(TEXT),
   scope: oneOf(...LAG_SCOPES),
@@ -397,6 +397,7 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
       3,
     ),
     readerLags: trailing(listOf(LAG, 6)),
+    cachingLagCount: trailing(COUNT),
   },
   digest: {
     format: COUNT,

@@ -8,6 +8,7 @@ export interface PollInterval {
   readonly ttlMs: number;
   readonly isLocal: boolean;
   readonly reader: string;
+  readonly isCaching: boolean;
 }
 
 const NAMED_REGION_SUFFIX = '@*';
@@ -19,13 +20,14 @@ export function toPollIntervals({
   lagMs,
   ttlMs,
   reader,
+  isCaching = false,
 }: Lag): PollInterval[] {
-  const poll = { service, intervalMs: lagMs, ttlMs, isLocal: scope === 'local', reader };
+  const poll = { service, intervalMs: lagMs, ttlMs, isLocal: scope === 'local', reader, isCaching };
   return scope === 'named' ? [poll, { ...poll, service: service + NAMED_REGION_SUFFIX }] : [poll];
 }
 
 export function fromPollInterval(
-  { service, intervalMs, ttlMs, isLocal, reader }: PollInterval,
+  { service, intervalMs, ttlMs, isLocal, reader, isCaching }: PollInterval,
   root: string,
 ): Lag {
   const isNamed = service.endsWith(NAMED_REGION_SUFFIX);
@@ -36,5 +38,6 @@ export function fromPollInterval(
     lagMs: intervalMs,
     ttlMs: ttlMs || POLLER_IDLE_TIMEOUT_MS,
     reader: reader || 'a polling client',
+    isCaching,
   };
 }

@@ -679,6 +679,18 @@ export interface ServiceSummary {
   readonly rollout: RolloutSummary | undefined;
   /** Unset unless there is a split, a healthy instance is idle, or an unapproved version serves. */
   readonly versions: VersionSummary | undefined;
+  /** The slowest reader, if the service's drain wait ends before that reader has seen the drain. */
+  readonly cutOffReader: CutOffReader | undefined;
+}
+
+/** A reader whose lag exceeds the drain wait. If it calls from its last list, it calls stopped servers. */
+export interface CutOffReader {
+  /** Describes the reader. Empty if the caller may not operate the service. */
+  readonly reader: string;
+  /** Milliseconds until the reader has seen a change. */
+  readonly lagMs: number;
+  /** Milliseconds that a draining instance of the service waits. */
+  readonly drainWaitMs: number;
 }
 
 /**

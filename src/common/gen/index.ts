@@ -52,6 +52,7 @@ export interface Messages {
   CreateNamespaceResponse: cluster.CreateNamespaceResponse;
   CreateRequest: tree.CreateRequest;
   CreateResponse: tree.CreateResponse;
+  CutOffReader: catalog.CutOffReader;
   Delegator: sessions.Delegator;
   DeleteRequest: tree.DeleteRequest;
   DeleteResponse: tree.DeleteResponse;

@@ -269,6 +269,8 @@ export interface PollInterval {
   readonly isLocal: boolean;
   /** Describes the poller to operators. */
   readonly reader: string;
+  /** If true, the poller always calls from its last list, so a drain waits for its whole interval. */
+  readonly isCaching: boolean;
 }
 
 export interface StreamOperation {

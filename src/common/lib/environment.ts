@@ -116,6 +116,9 @@ export const LOG_EVENTS = {
   'disk.low': 'The disk of the data directory is nearly full.',
   'disk.stalled':
     'A write to the Raft log is taking too long. The member gives up leadership if a quorum has faster disks.',
+  'drain.lags_not_saved':
+    'The lags of polling clients cannot be saved, so a restart of all members would forget them.',
+  'drain.lags_unreadable': 'The saved lags of polling clients are unreadable, and are ignored.',
   'expiry.mass':
     'The leader expired at least 100 sessions within ten seconds. It logs this ten seconds later, with the total until then.',
   'expiry.postponed':

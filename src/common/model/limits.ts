@@ -183,10 +183,15 @@ export const RETRY_AFTER_MS = 250;
  * Streaming callers are notified well within this time.
  */
 export const DRAIN_WAIT_MS_MIN = 250;
-/** The longest drain wait that a reader causes, so that one slow poller cannot stall every deploy. */
-export const DRAIN_WAIT_MS_MAX = 20_000;
 /**
- * The time until Eureka clients see a change. With the documented settings they poll every 10 s,
+ * The longest drain wait that a reader causes if it may keep no list. A program that looks a service
+ * up before each of its rare calls looks like a slow poller, and must not stall every deploy.
+ */
+export const DRAIN_WAIT_MS_MAX = 20_000;
+/** The same for a reader that always caches. The stop timeouts in `cluster` allow this time. */
+export const CACHING_DRAIN_WAIT_MS_MAX = 120_000;
+/**
+ * The shortest lag of a Eureka client. With the documented settings they poll every 10 s,
  * and Spring's load balancer caches the result for another 5 s. The remainder allows for response
  * latency.
  */

@@ -10,7 +10,7 @@ import type { Index, MemberId, Revision, SessionId, Term } from './id-types.js';
 import type { MembershipRequest, MembershipResponse } from './membership.js';
 import type { EntryBatch } from './raft-log.js';
 import type { RaftMessage } from './raft-messages.js';
-import type { Lag } from './reader-lag.js';
+import type { SharedLags } from './reader-lag.js';
 
 /**
  * A member's Raft progress as a peer remembers it. The member's disk must contain at least this
@@ -216,7 +216,7 @@ export interface DiskStatus {
 /**
  * Status that each member sends to its peers about twice a second. `rollcall members` displays it.
  */
-export interface MemberStatus extends MemberDescription, DiskStatus {
+export interface MemberStatus extends MemberDescription, DiskStatus, SharedLags {
   readonly type: 'status';
   /** The member's clock, in which its peers express the deadlines of their requests to it. */
   readonly time: MemberTime;
@@ -254,8 +254,6 @@ export interface MemberStatus extends MemberDescription, DiskStatus {
    * most CALL_COUNTS_SHARED_MAX entries.
    */
   readonly callCounts: readonly CallCount[];
-  /** The longest lags that the member knows of. A link rejects a status without them. */
-  readonly readerLags?: readonly Lag[] | undefined;
 }
 
 /** The calls to a service that callers reported to one member in this minute and the previous one. */

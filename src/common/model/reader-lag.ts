@@ -19,8 +19,11 @@ export interface Polling extends LaggingReader {
   readonly type: 'poll';
   /** Any object that is the same for all reads on one connection, and lives no longer than it. */
   readonly connection?: object | undefined;
-  /** The lag that the protocol's clients have even if they poll more often. */
-  readonly minLagMs?: number;
+  /**
+   * Set if the client always caches. Returns its lag, including caches that no server can measure.
+   * The interval is 0 at a first read, and undefined if it cannot be measured.
+   */
+  readonly estimateLagMs?: (intervalMs: number | undefined) => number;
 }
 
 /** A reader that waits for changes, which the server sends up to `lagMs` late. */
@@ -49,4 +52,24 @@ export interface Lag {
   readonly ttlMs: number;
   /** Describes the reader to an operator. */
   readonly reader: string;
+  /** True if the reader is known to call from its last list, so that its whole lag counts. */
+  readonly isCaching?: boolean;
+}
+
+/** The lags in a member's status message. */
+export interface SharedLags {
+  /** The longest lags that the member knows of. A link rejects a status without them. */
+  readonly readerLags?: readonly Omit<Lag, 'isCaching'>[] | undefined;
+  /** The number of lags at the start of `readerLags` whose readers always cache. */
+  readonly cachingLagCount?: number | undefined;
+}
+
+/** A reader whose lag exceeds the drain wait. If it keeps its list, it calls stopped servers. */
+export interface CutOffReader {
+  /** Describes the reader. Empty unless the caller may operate the service. */
+  readonly reader: string;
+  /** The time in milliseconds after which the reader has seen a change. */
+  readonly lagMs: number;
+  /** The time in milliseconds that a draining instance of the service waits. */
+  readonly drainWaitMs: number;
 }

@@ -13,6 +13,7 @@ import type {
 } from '../gen/index.js';
 import type { AuditAction, DepartureReason, ValueAction } from '../model/audit-records.js';
 import type { ClusterEvent } from '../model/cluster-events.js';
+import type { CutOffReader } from '../model/reader-lag.js';
 import type { RolloutSummary } from '../model/rollout.js';
 import type { ServiceHealth } from '../model/service-health.js';
 import type { VersionSummary } from '../model/split.js';
@@ -37,13 +38,15 @@ export interface MemberEvents extends Omit<EventsResponse, 'events'> {
 /** A service with its instance counts and health. */
 export type ServiceSummary = Omit<
   ServiceSummaryMessage,
-  keyof ServiceHealth | 'rollout' | 'versions'
+  keyof ServiceHealth | 'rollout' | 'versions' | 'cutOffReader'
 > &
   ServiceHealth & {
     /** The rollout that is in progress. */
     readonly rollout: RolloutSummary | null;
     /** Null unless there is a split, a healthy instance is idle, or an unapproved version serves. */
     readonly versions: VersionSummary | null;
+    /** Set if the drain wait ends before one of the service's readers has seen the drain. */
+    readonly cutOffReader?: CutOffReader | undefined;
   };
 
 /** Record of an ended registration, with the reason why the instance was deregistered. */

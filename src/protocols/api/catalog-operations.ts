@@ -174,9 +174,10 @@ export const CATALOG_OPERATIONS: OperationsOf<
   Services: readOperation(
     'services',
     ({ after, limit }) => ({ type: 'services', after, limit }),
-    ({ services, more }) => ({
+    ({ services, more }, _, member, principal) => ({
       services: services.map(
         ({ name: service, instances, expected, counts, health, rollout, versions }) => {
+          const cutOffReader = findCutOffReader(service, member, principal);
           return {
             service,
             instances,
@@ -185,6 +186,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
             ...health,
             ...(rollout && { rollout }),
             ...(versions && { versions }),
+            ...(cutOffReader && { cutOffReader }),
           };
         },
       ),
@@ -198,14 +200,13 @@ export const CATALOG_OPERATIONS: OperationsOf<
       const root = resolveNamespaceRoot(principal);
       const { settings, counts: _, health: __, ...view } = service;
       const { waitMs, cause = '' } = member.drainWaits.get(root, name);
-      const path = qualifyPath(root, servicePath(name));
       return {
         ...view,
         settings: toSettingsMessage(settings, settings),
         release: toReleaseMessage(settings.release),
         subscribers: member.countSubscribers(root, name),
         drainWaitMs: waitMs,
-        drainWaitCause: member.access.allows(principal.identities, 'operate', path) ? cause : '',
+        drainWaitCause: maySeeReaders(name, member, principal) ? cause : '',
       };
     },
   ),
@@ -314,6 +315,17 @@ export const CATALOG_OPERATIONS: OperationsOf<
     },
   ),
 };
+
+/** The description of a reader has its address, so only the service's operators get it. */
+function maySeeReaders(service: string, { access }: MemberApi, principal: Principal): boolean {
+  const path = qualifyPath(resolveNamespaceRoot(principal), servicePath(service));
+  return access.allows(principal.identities, 'operate', path);
+}
+
+function findCutOffReader(service: string, member: MemberApi, principal: Principal) {
+  const found = member.drainWaits.findCutOffReader(resolveNamespaceRoot(principal), service);
+  return !found || maySeeReaders(service, member, principal) ? found : { ...found, reader: '' };
+}
 
 /**
  * Applies effective load balancing weights to the instances, dropping those that have no entry in

@@ -131,6 +131,7 @@ export function scopeToNamespace(service: MemberApi, namespace: string): MemberA
     drainWaits: {
       record: (read) => service.drainWaits.record({ ...read, root }),
       get: (_, name) => service.drainWaits.get(root, name),
+      findCutOffReader: (_, name) => service.drainWaits.findCutOffReader(root, name),
       getImportLag: (_, name, importer) => service.drainWaits.getImportLag(root, name, importer),
     },
     omissions: {

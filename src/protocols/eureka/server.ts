@@ -3,11 +3,11 @@
  * without changes.
  */
 
+import { toEurekaPolling } from '../../common/catalog/eureka-lag.js';
 import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { runInSlices } from '../../common/lib/time/time-slicing.js';
 import { type ErrorCode, isRollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
-import { EUREKA_PROPAGATION_MS } from '../../common/model/limits.js';
 import type { Freshness, Polling } from '../../common/model/reader-lag.js';
 import { toStateEnum } from '../../common/rpc/proto-conversions.js';
 import { fromJson } from '../../common/rpc/proto-json.js';
@@ -49,10 +49,8 @@ function createResponse(format: Format, body: string | ResponseBody): CompatResp
   return { headers: { 'content-type': `application/${format}` }, body };
 }
 
-/** The caches of Eureka's clients add to their poll interval, which is all that can be measured. */
-function toPolling({ headers }: CompatRequest): Polling {
-  const userAgent = headers['user-agent'];
-  return { type: 'poll', protocol: 'Eureka', userAgent, minLagMs: EUREKA_PROPAGATION_MS };
+function toPolling({ headers, connection }: CompatRequest): Polling {
+  return toEurekaPolling(headers['user-agent'], connection);
 }
 
 async function pollCatalog(request: CompatRequest, deps: CompatDeps) {

@@ -62,7 +62,7 @@ export interface MemberApi {
   readonly connections: ConnectionLimiter;
   /** Forwards requests about a specific member to that member. */
   readonly memberForwarder: MemberForwarding;
-  readonly drainWaits: Pick<DrainWaits, 'record' | 'get' | 'getImportLag'>;
+  readonly drainWaits: Pick<DrainWaits, 'record' | 'get' | 'findCutOffReader' | 'getImportLag'>;
   /** Do not keep the result: it is replaced when the member installs a snapshot. */
   readonly regions: RegionReader;
   /** Authorization checks for requests that protocol adapters serve themselves. */

@@ -153,7 +153,7 @@ export class Core {
       appliedIndex: this.tree.revision,
       maxSupportedVersion: tuning.maxSupportedVersion,
       slowReaders: [],
-      readerLags: this.parts.clients.drainWaits.listShared(),
+      ...this.parts.clients.drainWaits.toSharedLags(),
       callCounts: this.parts.clients.callCounts.shared,
       ...describeSelf(),
       ...this.parts.disks.own,
@@ -598,7 +598,7 @@ export class Core {
         return this.parts.rollouts.handleReply(from, message);
       case 'status':
         raft.setHasReaders(from, message.hasClients);
-        for (const lag of message.readerLags ?? []) this.parts.clients.drainWaits.merge(lag);
+        this.parts.clients.drainWaits.mergeShared(message);
         return peers.recordStatus(from, message, this.#nowMs);
       case 'digest':
         return integrity.onDigestReport(from, message);

@@ -26,7 +26,7 @@ const OLD_DATA_PREFIX = 'before-';
 export const SCRATCH_PREFIX = 'unfinished-';
 
 const DATA_FILE_PATTERN =
-  /^(?:identity|log|state|current-state|quarantine|damaged|owner|issuer-keys)[-.]/;
+  /^(?:identity|log|state|current-state|quarantine|damaged|owner|issuer-keys|reader-lags)[-.]/;
 
 /**
  * Returns true if `name` is a file that the member stores in its data directory. All other files

@@ -125,6 +125,11 @@ test('blocking queries, denied reads and reports without the read permission del
   await poll(() => getDrainWaitMs(member.owner, 'web')).toBe(DRAIN_WAIT_MS_MAX);
   for (const service of ['db', 'blocked', 'secret'])
     expect(await getDrainWaitMs(member.owner, service), service).toBe(DRAIN_WAIT_MS_MIN);
+  await using reader = connect(member.grpc, { token });
+  const findReader = async (client: Client) =>
+    (await client.services()).find(({ service }) => service === 'web')?.cutOffReader?.reader;
+  expect(await findReader(member.owner)).toContain('Consul client at 127.0.0.1');
+  expect(await findReader(reader)).toBe('');
 });
 
 test('the drain wait survives the loss of each member, without another poll', async () => {
@@ -164,4 +169,32 @@ test('the drain wait survives a rolling restart while the poller sends nothing',
     await cluster.leader();
     await expectDrainWait();
   }
+});
+
+test("a caching reader's whole lag reaches every member", async () => {
+  const cluster = await startTestCluster();
+  onTestFinished(() => cluster.close());
+  const poller = cluster.connect() as InternalClient;
+  await register(poller, 'web');
+  poller.reportLag(createLag({ lagMs: 67_000, isCaching: true }));
+  for (const endpoint of cluster.endpoints) {
+    await using client = connect(endpoint, { timeoutMs: WAIT_TIMEOUT_MS });
+    await poll(() => getDrainWaitMs(client, 'web')).toBe(67_000);
+  }
+});
+
+test('the drain wait survives a restart of the only member, without another poll', async () => {
+  let harness = await Harness.start();
+  onTestFinished(() => harness.stop());
+  {
+    await using poller = connect(harness.address, { inspectOnly: undefined });
+    await register(poller, 'web');
+    for (const advanceMs of [8_000, 0]) {
+      await poller.instances('web');
+      await harness.time.advance(advanceMs);
+    }
+  }
+  harness = await harness.restart();
+  await using client = connect(harness.address, { timeoutMs: WAIT_TIMEOUT_MS });
+  expect(await getDrainWaitMs(client, 'web')).toBeGreaterThan(8_000);
 });

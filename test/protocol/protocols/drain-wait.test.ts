@@ -58,6 +58,19 @@ test.each(['apps', 'apps/delta', 'apps/WEB', 'vips/web', 'svips/web'])(
   },
 );
 
+test("a drain waits for a Eureka client's default interval and for Spring's default cache", async () => {
+  const { harness, client, address } = await startEurekaMember();
+  for (const advanceMs of [30_000, 0]) {
+    await (await fetch(`http://${address}/eureka/apps`)).text();
+    await harness.time.advance(advanceMs);
+  }
+  await using server = connect(harness.address);
+  const registration = await server.register('web', { address: '10.0.0.1', port: 1 });
+  await registration.setState('DRAINING');
+  expect(registration.drainWaitMs).toBeGreaterThanOrEqual(65_000);
+  expect(await client.services()).toMatchObject([{ service: 'web', cutOffReader: undefined }]);
+});
+
 test("a drain waits for ZooKeeper's clients that list the service without a watch", async () => {
   const harness = await Harness.start({ extraListeners: [startZooKeeperServer] });
   onTestFinished(() => harness.stop());
@@ -108,6 +121,23 @@ test('a drain waits for an SDK client that polls beside a faster one, and names 
   expect((await client.admin.service('web')).drainWaitMs).toBeGreaterThanOrEqual(POLL_INTERVAL_MS);
   for (const command of ['drain web/a --dry-run --force', 'services subscribers web'])
     expect(await run(command)).toContain('gRPC client at 127.0.0.1');
+});
+
+test('status names a poller that the wait cuts off, until its hint is followed', async () => {
+  const { harness, client, run } = await startWithService();
+  for (const advanceMs of [35_000, 0]) {
+    await client.instances('web');
+    await harness.time.advance(advanceMs);
+  }
+  const pattern =
+    /^pollers +web: gRPC client at 127.0.0.1 sees a drain after \d+s, but servers wait 20s; .*`rollcall (.+)`$/m;
+  const output = await run('status');
+  expect(output).toMatch(pattern);
+  expect(JSON.parse(await run('status -o json')).cutOffReaders).toMatchObject([
+    { service: 'web', reader: 'gRPC client at 127.0.0.1', drainWaitMs: 20_000 },
+  ]);
+  await run(pattern.exec(output)![1]!);
+  expect(await run('status')).not.toContain('pollers');
 });
 
 test('the CLI and a client with inspectOnly delay no drain', async () => {

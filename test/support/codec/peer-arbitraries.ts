@@ -158,6 +158,7 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
           reader: anyText(),
         }),
       ),
+      cachingLagCount: anyNumber(),
       callCounts: fc.array(
         fc.record({ service: anyText(), requests: anyNumber(), failures: anyNumber() }),
       ),

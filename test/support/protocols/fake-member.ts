@@ -46,7 +46,11 @@ export function createFakeMemberContext(
       forward: () =>
         Promise.reject(new Error('the fake member cannot forward requests to other members')),
     },
-    drainWaits: { record: () => {}, get: () => ({ waitMs: 250, cause: undefined }) },
+    drainWaits: {
+      record: () => {},
+      get: () => ({ waitMs: 250, cause: undefined }),
+      findCutOffReader: () => undefined,
+    },
     regions: new TreeState().regions,
     clusterVersion: 1,
     revision: 0,

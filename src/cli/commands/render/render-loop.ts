@@ -77,7 +77,12 @@ export async function runRenderLoop(
   const reportDelay = (): void => {
     const lag = { root: ROOT, scope: 'default', ttlMs: POLLER_IDLE_TIMEOUT_MS, reader } as const;
     for (const service of services)
-      (client as InternalClient).reportLag({ ...lag, service, lagMs: renderer.delayMs });
+      (client as InternalClient).reportLag({
+        ...lag,
+        service,
+        lagMs: renderer.delayMs,
+        isCaching: true,
+      });
   };
   const reportTimer = setInterval(reportDelay, POLLER_IDLE_TIMEOUT_MS / 4).unref();
   signal.addEventListener('abort', () => clearInterval(reportTimer));

@@ -55,6 +55,7 @@ import {
 } from '../../output.js';
 import {
   describeClaims,
+  describeCutOffReaders,
   describeRegisteredIntoDrain,
   describeRollouts,
   describeUnhealthy,
@@ -134,6 +135,7 @@ export function toStatusJson(
     registeredIntoDrain,
     superseded,
     pinned,
+    cutOffReaders,
   }: ServicesStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
@@ -155,6 +157,7 @@ export function toStatusJson(
     pinned: pinned ?? null,
     rollouts: rollouts ?? null,
     versions: versions ?? null,
+    cutOffReaders: cutOffReaders ?? null,
     regions: regions ? toRegionsJson(regions) : null,
   };
 }
@@ -169,6 +172,7 @@ function printStatus(
     registeredIntoDrain = [],
     superseded,
     pinned,
+    cutOffReaders = [],
   }: ServicesStatus,
   isWide: boolean,
 ): void {
@@ -186,6 +190,8 @@ function printStatus(
   }
   for (const [i, line] of describeVersions({ versions, regions }).entries())
     printLine(`${i === 0 ? 'deploys' : '       '}     ${paint('yellow', line)}`);
+  for (const [i, line] of describeCutOffReaders(cutOffReaders).entries())
+    printLine(`${i === 0 ? 'pollers' : '       '}     ${paint('yellow', line)}`);
   if (regions !== undefined) printRegions(regions);
   printLine(`version     ${describeVersion(reference, members)}`);
   if (isWide) printFields(formatDetails(reference));

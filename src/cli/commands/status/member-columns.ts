@@ -23,7 +23,7 @@ import {
 } from '../../../common/format/version-policy.js';
 import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import type { ServiceRollout } from '../../../common/model/rollout.js';
-import type { DrainedRegistration, ServicesStatus } from '../../cluster-status.js';
+import type { DrainedRegistration, ServiceReader, ServicesStatus } from '../../cluster-status.js';
 import { type Column, paint, paintRole, printable } from '../../output.js';
 
 /**
@@ -132,4 +132,17 @@ export function describeVersions({ versions = [], regions }: ServicesStatus): st
       `${service}: ${describeLocalRouting(describeVersionSummary(service, summary), failedOver.has(service))}`,
   );
   return limitLines(lines, 'service');
+}
+
+/** Returns one line for each reader that drains do not wait for, which may read many services. */
+export function describeCutOffReaders(readers: readonly ServiceReader[]): string[] {
+  const groups = Map.groupBy(readers, (it) => `${it.lagMs}/${it.drainWaitMs}/${it.reader}`);
+  const lines = [...groups.values()].map((group) => {
+    const { service, reader, lagMs, drainWaitMs } = group[0]!;
+    const others = group.length > 1 ? ` and ${count(group.length - 1, 'more service')}` : '';
+    const lag = `${Math.ceil(lagMs / 1_000)}s`;
+    const command = inlineCommand`rollcall services set ${service} --min-drain-wait ${lag}`;
+    return `${service}${others}: ${reader || 'a client'} sees a drain after ${lag}, but servers wait ${describeDuration(drainWaitMs)}; if it keeps the list, run ${command}`;
+  });
+  return limitLines(lines, 'poller');
 }

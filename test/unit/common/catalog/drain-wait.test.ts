@@ -6,6 +6,7 @@ import {
   IMPORT_DELAY_MS,
   SHARED_LAGS_MAX,
 } from '../../../../src/common/catalog/drain-wait.js';
+import { toEurekaPolling } from '../../../../src/common/catalog/eureka-lag.js';
 import { POLLERS_MAX } from '../../../../src/common/catalog/lag-meter.js';
 import { LAGGING_SERVICES_MAX } from '../../../../src/common/catalog/lag-table.js';
 import { fromPollInterval, toPollIntervals } from '../../../../src/common/codec/poll-interval.js';
@@ -90,6 +91,86 @@ test('the setting is a floor, also above the longest wait that a reader can caus
   expect(getWaitMs()).toBe(5_000);
   fields.minDrainWaitMs = '40000';
   expect(getWaitMs()).toBe(40_000);
+});
+
+test.each([
+  [0, 17_000],
+  [1_000, 17_000],
+  [10_000, 17_000],
+  [20_000, 27_000],
+  [29_900, 66_900],
+  [30_000, 67_000],
+  [60_000, 97_000],
+])('a Eureka client that polls every %i ms gets its whole lag of %i ms', (intervalMs, lagMs) => {
+  const { clock, waits, poll, getWaitMs } = createMember();
+  for (clock.ms of [0, intervalMs]) poll(toEurekaPolling('Java-EurekaClient/v1.10'));
+  expect([getWaitMs(), waits.findCutOffReader(ROOT, 'web')]).toEqual([lagMs, undefined]);
+});
+
+test('default Eureka clients on one host do not hide each other', () => {
+  const { clock, poll, getWaitMs } = createMember();
+  const connections = [{}, {}, {}];
+  for (let i = 0; i < 6; i++, clock.ms += 10_000) poll(toEurekaPolling('Java', connections[i % 3]));
+  expect(getWaitMs()).toBe(67_000);
+});
+
+test.each(['curl/8.14.1', 'Prometheus/2.42.0', 'Mozilla/5.0'])(
+  "%s does not count as a caching client of Eureka's API",
+  (userAgent) => {
+    const { clock, poll, getWaitMs } = createMember();
+    for (clock.ms of [0, 100_000]) poll(toEurekaPolling(userAgent));
+    expect(getWaitMs()).toBe(20_000);
+  },
+);
+
+test('a slower reader that may keep no list does not hide one that caches', () => {
+  const { waits } = createMember();
+  waits.merge(createLag({ lagMs: 40_000, isCaching: true, reader: 'render' }));
+  waits.merge(createLag({ lagMs: 90_000, reader: 'cron' }));
+  const peer = createMember().waits;
+  peer.mergeShared(waits.toSharedLags());
+  for (const member of [waits, peer]) {
+    expect(member.get(ROOT, 'web')).toEqual({ waitMs: 40_000, cause: 'render' });
+    const cutOff = { reader: 'cron', lagMs: 90_000, drainWaitMs: 40_000 };
+    expect(member.findCutOffReader(ROOT, 'web')).toEqual(cutOff);
+  }
+});
+
+test('a reader is cut off until the setting covers it or it is gone', () => {
+  const fields = { minDrainWaitMs: '0' };
+  const { clock, waits } = createMember(undefined, fields);
+  const findLagMs = (service = 'web') => waits.findCutOffReader(ROOT, service)?.lagMs;
+  waits.merge(createLag({ lagMs: 35_000 }));
+  waits.merge(createLag({ service: 'api', lagMs: 137_000, isCaching: true }));
+  expect([findLagMs(), findLagMs('api'), findLagMs('db')]).toEqual([35_000, 137_000, undefined]);
+  expect(waits.get(ROOT, 'api').waitMs).toBe(120_000);
+  fields.minDrainWaitMs = '35000';
+  expect([findLagMs(), findLagMs('api')]).toEqual([undefined, 137_000]);
+  clock.ms = 121_000;
+  expect(findLagMs('api')).toBeUndefined();
+});
+
+test('the lags of a peer that marks none as caching cause at most 20 s', () => {
+  const { waits, getWaitMs } = createMember();
+  waits.mergeShared({ readerLags: [createLag({ lagMs: 90_000 })] });
+  expect(getWaitMs()).toBe(20_000);
+});
+
+test("many slow pollers do not spread one caching reader's lag over the namespace", () => {
+  const [sender, receiver] = [createMember(), createMember()];
+  sender.waits.merge(createLag({ lagMs: 67_000, isCaching: true }));
+  for (let i = 0; i < 2 * SHARED_LAGS_MAX; i++)
+    sender.waits.merge(createLag({ service: `s${i}`, lagMs: 100_000 }));
+  receiver.waits.mergeShared(sender.waits.toSharedLags());
+  expect([receiver.getWaitMs(), receiver.getWaitMs('other')]).toEqual([67_000, 20_000]);
+});
+
+test("an exporting region waits for all of the importing region's wait", () => {
+  const [east, west] = [createMember(), createMember()];
+  east.waits.merge(createLag({ lagMs: 67_000, isCaching: true }));
+  const lag = east.waits.getImportLag(ROOT, 'web', { region: 'east', isFailover: true });
+  for (const poll of toPollIntervals(lag)) west.waits.merge(fromPollInterval(poll, ROOT));
+  expect(west.getWaitMs()).toBe(67_000 + IMPORT_DELAY_MS);
 });
 
 test('a link passes on named reads, default reads only in a failover, and local reads never', () => {

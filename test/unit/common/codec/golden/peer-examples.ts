@@ -193,6 +193,14 @@ export const PEER_MESSAGES = flatten<PeerMessage>({
         { root: '', service: 'web', scope: 'named', lagMs: 13, ttlMs: 16, reader: 'dns' },
       ],
     },
+    cachingLags: {
+      ...STATUS,
+      slowReaders: [],
+      readerLags: [
+        { root: '', service: 'web', scope: 'named', lagMs: 13, ttlMs: 16, reader: 'eureka' },
+      ],
+      cachingLagCount: 1,
+    },
   },
   digest: { plain: { format: 1, revision: asRevision(2), digest: '0123456789abcdef' } },
   membership: {
