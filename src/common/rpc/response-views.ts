@@ -50,10 +50,8 @@ export type ServiceSummary = Omit<
   };
 
 /** Record of an ended registration, with the reason why the instance was deregistered. */
-export interface DepartureView extends Omit<Departure, 'host'> {
+export interface DepartureView extends Departure {
   readonly reason: DepartureReason;
-  /** The name of the instance's host. Empty or absent if none is recorded. */
-  readonly host?: string | undefined;
 }
 
 /** An audit log entry: an operator action that was applied. */

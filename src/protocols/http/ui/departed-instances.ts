@@ -58,6 +58,7 @@ export function toDepartureRow(
   const { id, address, port, time, reason, actor, timeoutMs, member } = departure;
   const details = {
     ...departure,
+    host: departure.host ?? '',
     sessionTimeoutMs: timeoutMs,
     member: source.nameOfMember(member),
   };

@@ -23,6 +23,7 @@ export function departure(fields: Partial<DepartureView> = {}): DepartureView {
     member: 'r2',
     actor: '',
     actorReason: '',
+    host: '',
     ...fields,
   };
 }
