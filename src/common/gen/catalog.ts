@@ -253,7 +253,7 @@ export interface Instance {
    * - primary: on an instance with the tag role=primary, "current" if it is the primary, and
    * otherwise "standby", or "superseded" if the record of Promote does not name it.
    * - primarySince: the revision since which this registration has that tag.
-   * - primaryGained: "true" if it gained that tag while it was registered and running, until a reset.
+   * - primaryGained: "true" if it gained that tag while it was running or by a restart, until a reset.
    * - failover: the region to which the service has failed over. Only its copies receive traffic.
    * - staleSince: when a stale copy was last confirmed, in Unix milliseconds.
    */
