@@ -3,36 +3,31 @@
  * call, so a plain signal would still report a lock as held after its session has expired.
  */
 
-const checksBySignal = new WeakMap<AbortSignal, () => unknown>();
+const CHECK = Symbol('check');
 
-function readAfterCheck(signal: AbortSignal, name: 'aborted' | 'reason'): unknown {
-  if (!Reflect.get(AbortSignal.prototype, 'aborted', signal)) checksBySignal.get(signal)?.();
+type CheckedSignal = AbortSignal & { [CHECK]?: () => unknown };
+
+function readAfterCheck(signal: CheckedSignal, name: 'aborted' | 'reason'): unknown {
+  if (!Reflect.get(AbortSignal.prototype, 'aborted', signal)) signal[CHECK]?.();
   return Reflect.get(AbortSignal.prototype, name, signal);
 }
 
-const CHECKED_PROPERTIES: PropertyDescriptorMap & ThisType<AbortSignal> = {
-  aborted: {
-    configurable: true,
-    get() {
-      return readAfterCheck(this, 'aborted');
-    },
+/** Every lock and key has a signal, and one prototype costs far less than properties on each. */
+const CHECKED_PROTOTYPE: object & ThisType<AbortSignal> = {
+  __proto__: AbortSignal.prototype,
+  get aborted() {
+    return readAfterCheck(this, 'aborted');
   },
-  reason: {
-    configurable: true,
-    get() {
-      return readAfterCheck(this, 'reason');
-    },
+  get reason() {
+    return readAfterCheck(this, 'reason');
   },
-  throwIfAborted: {
-    configurable: true,
-    value() {
-      if (this.aborted) throw this.reason;
-    },
+  throwIfAborted() {
+    if (this.aborted) throw this.reason;
   },
 };
 
 /** Makes each read of the signal call `check` first, which may abort it synchronously. */
 export function checkBeforeRead(signal: AbortSignal, check: () => unknown): AbortSignal {
-  checksBySignal.set(signal, check);
-  return Object.defineProperties(signal, CHECKED_PROPERTIES);
+  (signal as CheckedSignal)[CHECK] = check;
+  return Object.setPrototypeOf(signal, CHECKED_PROTOTYPE);
 }

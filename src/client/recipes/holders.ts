@@ -29,9 +29,8 @@ export interface StopResult {
 export class Holders {
   readonly handovers: Handovers;
   readonly #time: Time;
-  readonly #functions = new Set<Holder>();
-  /** The async function that awaits each of them. */
-  readonly #calls = new WeakMap<Holder, () => Promise<unknown>>();
+  /** The holders whose function is running, with the async function that awaits it. */
+  readonly #functions = new Map<Holder, () => Promise<unknown>>();
   /** The locks that the application releases itself. */
   readonly #handles = new Set<Holder>();
   readonly #count = new ObservableValue(0);
@@ -71,20 +70,22 @@ export class Holders {
   /** Runs a function under a lock. Throws CLOSED instead if the client has begun to close. */
   async run<T>(holder: Holder, fn: () => T | Promise<T>): Promise<T> {
     this.stopSignal.throwIfAborted();
-    const remove = this.#add(this.#functions, holder);
     const call = async (): Promise<T> => await fn();
-    this.#calls.set(holder, call);
+    this.#functions.set(holder, call);
+    this.#updateCount();
     try {
       return await this.#callers.run([...this.getCallers(), holder], call);
     } finally {
-      remove();
+      this.#functions.delete(holder);
+      this.#updateCount();
       if (this.#finishClose !== undefined && !this.hasFunctions) await this.#runFinishClose();
     }
   }
 
   /** Returns true if the holder's function is known to await the calling async function. */
   isAwaitedBy(holder: Holder): boolean {
-    return isAwaitedBy(this.#calls.get(holder)!);
+    const call = this.#functions.get(holder);
+    return call !== undefined && isAwaitedBy(call);
   }
 
   /** Like `run`, for a function whose return normally means that its work is complete. */
@@ -98,7 +99,12 @@ export class Holders {
 
   /** Records a lock that the application releases itself. Returns a function to call then. */
   addHandle(holder: Holder): () => void {
-    return this.#add(this.#handles, holder);
+    this.#handles.add(holder);
+    this.#updateCount();
+    return () => {
+      this.#handles.delete(holder);
+      this.#updateCount();
+    };
   }
 
   /** Resolves when the application has released the handle, or after the timeout. */
@@ -117,7 +123,7 @@ export class Holders {
     this.#stopController.abort(reason);
     this.handovers.begin(reason);
     const handles = isProcessSignal ? this.#handles : new Set<Holder>();
-    for (const holder of [...this.#functions, ...handles]) holder.abort(reason);
+    for (const holder of [...this.#functions.keys(), ...handles]) holder.abort(reason);
     const remainingMs = timeoutMs - this.handovers.waitedMs;
     await Promise.all([
       this.#waitUntilEmpty(this.#functions, remainingMs),
@@ -181,17 +187,11 @@ export class Holders {
     return this.#callers.getStore()?.filter((holder) => this.#functions.has(holder)) ?? [];
   }
 
-  #add(holders: Set<Holder>, holder: Holder): () => void {
-    const updateCount = (): void => this.#count.set(this.#functions.size + this.#handles.size);
-    holders.add(holder);
-    updateCount();
-    return () => {
-      holders.delete(holder);
-      updateCount();
-    };
+  #updateCount(): void {
+    this.#count.set(this.#functions.size + this.#handles.size);
   }
 
-  async #waitUntilEmpty(holders: ReadonlySet<Holder>, timeoutMs: number): Promise<void> {
+  async #waitUntilEmpty(holders: { readonly size: number }, timeoutMs: number): Promise<void> {
     if (holders.size === 0) return;
     const emptied = this.#count.waitFor(() => holders.size === 0);
     await withTimeout(this.#time, timeoutMs, emptied);

@@ -46,6 +46,8 @@ interface Grant extends wire.KeyToken {
 
 /** Delay before sending the state again after the member has rejected it. */
 const REJECTED_RETRY_MS = 2_000;
+/** Shared by all keys, because a stack trace for each would delay their handover. */
+const KEY_MOVED_REASON = new RollcallError('ABORTED', 'the key moves to another participant');
 
 export class KeySharer implements ShareListener {
   /** Resolves when all functions have returned and all keys are released or lost. */
@@ -128,8 +130,8 @@ export class KeySharer implements ShareListener {
       for (const [id, grant] of this.#grants)
         if (!named.has(id)) grant.run?.abort(keyLostError(grant.key));
     }
-    for (const order of lost) this.#stopKey(order, keyLostError);
-    for (const order of stop) this.#stopKey(order, keyMovedError);
+    for (const order of lost) this.#stopKey(order, keyLostError(order.key));
+    for (const order of stop) this.#stopKey(order, KEY_MOVED_REASON);
     for (const order of start) this.#startKey(order);
     this.#applied = Math.max(this.#applied, applied);
     for (const [grant, sequence] of this.#confirmed) {
@@ -183,10 +185,10 @@ export class KeySharer implements ShareListener {
     });
   }
 
-  #stopKey(order: wire.KeyToken, createReason: (key: string) => RollcallError): void {
+  #stopKey(order: wire.KeyToken, reason: RollcallError): void {
     const grant = this.#getGrant(order);
     if (grant.run === undefined) this.#confirm(grant);
-    else grant.run.abort(createReason(order.key));
+    else grant.run.abort(reason);
   }
 
   #getGrant(order: wire.KeyToken): Grant {
@@ -242,10 +244,6 @@ export class KeySharer implements ShareListener {
 
 function toGrantId({ key, fencingToken }: wire.KeyToken): string {
   return `${fencingToken} ${key}`;
-}
-
-function keyMovedError(key: string): RollcallError {
-  return new RollcallError('ABORTED', `the key ${key} moves to another participant`);
 }
 
 function keyLostError(key: string): RollcallError {

@@ -26,6 +26,8 @@ import { type Deletion, type DeletionListener, MAX_TIMEOUT, onceDeleted } from '
 /** Delay before repeating a write that has failed with a transient error. */
 export const RETRY_DELAY_MS = 200;
 
+/** Shared by all nodes, because capturing a stack trace is a large part of a lock's cost. */
+const LEFT_REASON = clientClosedError();
 const SESSION_END_CAUSES: readonly Cause[] = ['close', 'expiry', 'grace', 'revoke', 'denied'];
 
 export class QueueNode {
@@ -126,7 +128,7 @@ export class QueueNode {
     this.#leavePromise ??= Promise.resolve()
       .then(() => retryCleanup(session, this.#time, () => removeNode(session, this, isRelease)))
       .finally(this.#onLeft);
-    if (!this.signal.aborted) this.abort(clientClosedError());
+    this.abort(LEFT_REASON);
     // Without the deferral, a long chain of handovers would keep heartbeats from being sent.
     if (isRelease && this.#stopWatch())
       this.#time.defer(() => this.#notifyDeleted({ cause: 'client', isRelease }));
