@@ -53,7 +53,7 @@ export const SLICES = {
   'e2e/client': { debian: ['iproute2'] },
   'e2e/ui': { debian: ['nginx-light'] },
   'compat/agent': {
-    debian: ['iproute2', 'golang-go', 'default-jdk-headless', 'redis-server', 'systemd'],
+    debian: [...JAVA, 'iproute2', 'golang-go', 'nginx-light', 'redis-server', 'systemd'],
   },
   'compat/callers': {
     debian: [...JAVA, ...PODMAN, 'golang-go', 'iproute2', 'haproxy', 'nginx-light', 'curl'],

@@ -3,6 +3,7 @@
 import * as v from 'valibot';
 import { applySpecDefaults } from '../../common/catalog/registration-spec.js';
 import { isJsonObject } from '../../common/codec/untrusted-json.js';
+import { DEFAULT_CHECK_ID, toDefaultProbe } from '../../common/health/default-probe.js';
 import { needsVerification } from '../../common/health/local/certificate-default.js';
 import { toProbeSettings } from '../../common/health/local/check-options.js';
 import {
@@ -43,6 +44,9 @@ const DURATION_MS_MIN = 100;
 const DURATION_MS_MAX = 48 * 3_600_000;
 const THRESHOLD_MAX = 1_000;
 const WEIGHT_MAX = 2 ** 31 - 1;
+
+const INITIAL_RESULT = { status: 'critical', output: '' } as const;
+const DEFINITION_DEFAULTS = { deregisterAfterMs: 0, protocolData: '' };
 
 /** Ignores letter case, so that a key such as `TTL` selects the schema whose error suggests `ttl`. */
 const hasKey = (value: unknown, key: string) =>
@@ -133,6 +137,7 @@ const SERVICE = keys({
   'named-ports': v.optional(mapOf(PORT)),
   token: v.optional(NONEMPTY_TEXT),
   checks: v.optional(v.array(v.unknown(), 'must be a list, such as [/health]'), []),
+  'default-probe': v.optional(BOOLEAN_SCHEMA),
 });
 
 const FIXED_PORT: v.GenericSchema<unknown, FixedPort> = keys({
@@ -163,7 +168,12 @@ function parseDocument({ value, getLine }: YamlDocument, settings: HostSettings)
   );
 }
 
-export function parseServiceEntry(input: unknown, settings: HostSettings): ServiceEntry {
+/** `hasOwnCheck` replaces the rule that any entry of `checks` turns the default probe off. */
+export function parseServiceEntry(
+  input: unknown,
+  settings: HostSettings,
+  hasOwnCheck?: boolean,
+): ServiceEntry {
   const entry = parseValue(SERVICE, input);
   const id = entry.id ?? `${settings.host}-${entry.port}`;
   const basePath = entry['base-path'];
@@ -182,32 +192,51 @@ export function parseServiceEntry(input: unknown, settings: HostSettings): Servi
       parseCheck(check, toDefaultCheckId(id, i, entry.checks.length), endpoint),
     ),
   );
+  if (entry['default-probe'] ?? !(hasOwnCheck ?? checks.length > 0))
+    checks.push(...listDefaultChecks(id, endpoint));
   const serviceEntry = { id, service: { spec, checks, token: entry.token } };
   requireValidService(serviceEntry);
   return serviceEntry;
 }
 
+function listDefaultChecks(instanceId: string, endpoint: InstanceEndpoint): LocalCheck[] {
+  const probe = toDefaultProbe(endpoint);
+  if (probe === undefined) return [];
+  const definition = { ...DEFINITION_DEFAULTS, ttlMs: probeTtlMs(probe), probe };
+  const id = `${DEFAULT_CHECK_ID}:${instanceId}`;
+  return [{ ...INITIAL_RESULT, id, kind: probe.target.kind, definition }];
+}
+
 function parseCheck(input: unknown, defaultId: string, endpoint: InstanceEndpoint): LocalCheck {
-  const initial = { status: 'critical', output: '' } as const;
-  const definition = { deregisterAfterMs: 0, protocolData: '' };
   if (hasKey(input, 'ttl')) {
     const { id = defaultId, ttl } = parseValue(TTL_CHECK, input);
-    return { ...initial, id, kind: 'ttl', definition: { ...definition, ttlMs: ttl } };
+    return {
+      ...INITIAL_RESULT,
+      id,
+      kind: 'ttl',
+      definition: { ...DEFINITION_DEFAULTS, ttlMs: ttl },
+    };
   }
   if (hasKey(input, 'command')) {
     const { id = defaultId, command, ...check } = parseValue(COMMAND_CHECK, input);
     const args = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
     const probe = { ...toSchedule(check), args };
     const ttlMs = probeTtlMs(probe);
-    return { ...initial, id, kind: 'custom', definition: { ...definition, ttlMs }, command: probe };
+    return {
+      ...INITIAL_RESULT,
+      id,
+      kind: 'custom',
+      definition: { ...DEFINITION_DEFAULTS, ttlMs },
+      command: probe,
+    };
   }
   const check = parseValue(URL_CHECK, typeof input === 'string' ? { url: input } : input);
   const probe = { ...toSchedule(check), target: parseTarget(check, endpoint) };
   return {
-    ...initial,
+    ...INITIAL_RESULT,
     id: check.id ?? defaultId,
     kind: probe.target.kind,
-    definition: { ...definition, ttlMs: probeTtlMs(probe), probe },
+    definition: { ...DEFINITION_DEFAULTS, ttlMs: probeTtlMs(probe), probe },
   };
 }
 

@@ -18,7 +18,7 @@ import { STOPPING_MS_MAX } from './limits.js';
 const PREFIX = 'rollcall.';
 const TAG_PREFIX = 'rollcall.tags.';
 /** These have the meaning of the same keys in a service file, except for `port`. */
-const KEYS = ['service', 'port', 'protocol', 'base-path', 'weight'];
+const KEYS = ['service', 'port', 'protocol', 'base-path', 'weight', 'default-probe'];
 /** The length to which engines abbreviate container IDs. */
 const SHORT_ID_LENGTH = 12;
 const SIGRTMIN = 34;
@@ -105,7 +105,7 @@ export function toService(
   const url = `tcp://${formatHostPort(address ?? OWN_HOST, Number(port))}`;
   const portCheck = { id: `port:${id}`, url, interval: '2s', rise: '1', fall: '2' };
   const entry = { ...fields, tags, id, address, port, checks: [portCheck] };
-  const { spec, checks } = parseServiceEntry(entry, settings).service;
+  const { spec, checks } = parseServiceEntry(entry, settings, hasHealthcheck(container)).service;
   const engineCheck = toEngineCheck(container, `container:${id}`);
   return { spec, checks, engineCheck, startedAt: container.State.StartedAt };
 }
@@ -172,11 +172,14 @@ function findOnlyPort({ Config, NetworkSettings: { Ports } }: Container): string
   );
 }
 
+function hasHealthcheck({ State: { Health } }: Container): boolean {
+  return Boolean(Health?.Status) && Health?.Status !== 'none';
+}
+
 /** The output of the container's own check is omitted, since all callers could read it. */
 function toEngineCheck(container: Container, id: string): ContainerDefinition['engineCheck'] {
   const { Status, Health } = container.State;
-  const hasHealth = Status === 'running' && Health?.Status && Health.Status !== 'none';
-  const state = hasHealth ? Health.Status : Status;
+  const state = Status === 'running' && hasHealthcheck(container) ? Health!.Status : Status;
   return {
     id,
     kind: 'custom',

@@ -7,6 +7,7 @@ import { OFF, ON, PROXY_FIELDS } from '../../common/codec/balancing-fields.js';
 import { servicePath } from '../../common/codec/instance.js';
 import { decodeServiceNode } from '../../common/codec/service-node.js';
 import type { Check } from '../../common/health/check-loop.js';
+import type { ProbeMemory } from '../../common/health/default-probe.js';
 import { LruCache } from '../../common/lib/collections/lru-cache.js';
 import { formatHostPort, toHostLabel } from '../../common/lib/net/address.js';
 import { isRollcallError } from '../../common/model/errors.js';
@@ -35,10 +36,12 @@ export class CheckHosts {
   async loadCheck(
     probe: Probe,
     instance: Pick<Instance, 'service' | 'protocol' | 'address' | 'port'>,
+    memory?: ProbeMemory,
   ): Promise<Check> {
     const { loadCheck } = this.#context;
     const { target } = probe;
-    if (target.kind !== 'http' || target.headers.host?.[0] !== PROXY_HOST) return loadCheck(probe);
+    if (target.kind !== 'http' || target.headers.host?.[0] !== PROXY_HOST)
+      return loadCheck(probe, memory);
     const load = (rewriteHost: string): Promise<Check> => {
       const host = needsOwnHost(instance, rewriteHost)
         ? formatHostPort(instance.address, instance.port)

@@ -1,14 +1,22 @@
 /** Runs the probes of one instance, and times its TTLs and its deregistration. */
 import { isDeepStrictEqual } from 'node:util';
-import { runCheck, runPeriodically } from '../../common/health/check-loop.js';
+import {
+  addJitter,
+  type Check,
+  runCheck,
+  runPeriodically,
+} from '../../common/health/check-loop.js';
+import { isDefaultTarget, type ProbeMemory } from '../../common/health/default-probe.js';
 import { ResultStreak } from '../../common/health/result-streak.js';
 import type { Cancel, Time } from '../../common/lib/environment.js';
 import type { CheckResult, HealthCheck, Probe } from '../../common/model/health-check.js';
 import type { InstanceRecord } from './instance-record.js';
+import { PROBE_BATCH_MS } from './limits.js';
 import type { RegistryDeps } from './registry-deps.js';
 import type { CommandProbe } from './service-definition.js';
 
-export interface InstanceChecksDeps extends Pick<RegistryDeps, 'loadCheck' | 'checkTimers'> {
+export interface InstanceChecksDeps
+  extends Pick<RegistryDeps, 'loadCheck' | 'checkTimers' | 'random'> {
   readonly time: Pick<Time, 'after' | 'nowMs'>;
   /** Whether the stored results continue a registration. Otherwise each probe's first result decides. */
   readonly isContinued: boolean;
@@ -112,11 +120,17 @@ export class InstanceChecks {
     let hasResult = this.#deps.isContinued || running.streak !== undefined;
     const streak = running.streak ?? new ResultStreak(probe);
     running.streak = streak;
+    const isDefault = 'target' in probe && isDefaultTarget(probe.target);
+    // A recheck starts without memory, because the server may have been restarted.
+    const memory: ProbeMemory = {};
+    let reusedCheck: Check | undefined;
     let couldRun = true;
     const run = async (): Promise<void> => {
       try {
-        const check = await this.#deps.loadCheck(probe);
+        const check = reusedCheck ?? (await this.#deps.loadCheck(probe, memory));
         const result = await runCheck(check, probe.timeoutMs, signal, this.#deps.checkTimers);
+        // Finding the host's address costs as much as a default probe, and can wait until one fails.
+        reusedCheck = isDefault && result.status === 'passing' ? check : undefined;
         couldRun = true;
         // One result confirms or ends a good status from before the registration or the last recheck.
         const { current } = running;
@@ -131,8 +145,14 @@ export class InstanceChecks {
         couldRun = false;
       }
     };
-    const schedule = { time: this.#deps.time, getIntervalMs: () => probe.intervalMs };
-    return runPeriodically(run, schedule, signal);
+    const getIntervalMs = () => (isDefault ? this.#spread(probe.intervalMs) : probe.intervalMs);
+    return runPeriodically(run, { time: this.#deps.time, getIntervalMs }, signal);
+  }
+
+  /** Default probes share one interval. Jitter keeps them from all running at once. */
+  #spread(intervalMs: number): number {
+    const ms = addJitter(intervalMs, this.#deps.random);
+    return ms - ((this.#deps.time.nowMs() + ms) % PROBE_BATCH_MS);
   }
 
   #startTtl(id: string, running: RunningCheck, ms: number): void {

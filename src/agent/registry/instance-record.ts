@@ -4,6 +4,7 @@ import { planRegister } from '../../client/discovery/catalog-operations.js';
 import { mayLackPort, validateSpec } from '../../common/catalog/registration-spec.js';
 import { buildInstance } from '../../common/codec/instance.js';
 import { validateExtensionSpec } from '../../common/codec/instance-extension.js';
+import { isDefaultTarget } from '../../common/health/default-probe.js';
 import { validateProbeTarget } from '../../common/health/probe-target.js';
 import {
   applyExtensionSpec,
@@ -91,6 +92,7 @@ export function fromDefinition(
   previous: InstanceRecord | undefined,
   { incarnation, time, earlierChecks }: DefinitionOptions,
 ): InstanceRecord {
+  const isSameServer = previous?.spec.address === spec.address && previous.spec.port === spec.port;
   let extension = previous?.extension;
   const specs: CheckSpec[] = [];
   for (const check of checks) {
@@ -98,13 +100,15 @@ export function fromDefinition(
     // `applyExtensionSpec` would keep the result of the other check that had this ID.
     if (extension && same?.id !== check.id)
       extension = withoutCheck(extension, check.id, toStamp(time));
+    const awaitsNewServer = !isSameServer && isDefaultTarget(check.definition?.probe?.target);
     // A better initial status is one that the file states.
-    const isProvisional = earlierChecks !== undefined && check.status === 'critical';
+    const isProvisional =
+      earlierChecks !== undefined && check.status === 'critical' && !awaitsNewServer;
     const result = same ?? (isProvisional ? toProvisionalResult(earlierChecks) : check);
     specs.push({ ...check, ...pickResult(result) });
   }
   const extensionSpec = { checks: specs, ...(protocolData && { protocolData }) };
-  return {
+  const record: InstanceRecord = {
     spec: { ...spec, registeredAt: previous?.spec.registeredAt ?? time },
     file,
     token,
@@ -113,6 +117,19 @@ export function fromDefinition(
     extension: applyExtensionSpec(extension, extensionSpec, toStamp(time)),
     commands: new Map(checks.flatMap(({ id, command }) => (command ? [[id, command]] : []))),
   };
+  return isSameServer && previous.spec.state !== 'STARTING' ? record : withStartupState(record);
+}
+
+function isDefaultCheck({ extension }: InstanceRecord, checkId: string): boolean {
+  return isDefaultTarget(extension.definitions.get(checkId)?.probe?.target);
+}
+
+/** Makes an instance with a default probe STARTING if that probe is critical, and otherwise UP. */
+function withStartupState(record: InstanceRecord): InstanceRecord {
+  const check = record.extension.health.checks.find(({ id }) => isDefaultCheck(record, id));
+  if (check === undefined) return record;
+  const state = check.status === 'critical' ? 'STARTING' : 'UP';
+  return { ...record, spec: { ...record.spec, state } };
 }
 
 /** Returns the same record if the check is gone, or the result does not change it. */
@@ -124,8 +141,11 @@ export function recordResult(
   const check = findCheck(record.extension, checkId);
   if (check === undefined || !isNewResult(check, result)) return record;
   const extension = withResult(record.extension, { check, result }, toStamp(time));
-  const next = { ...record, extension };
-  const hasReopened = hasNoResponse(check) && result.status === 'passing';
+  const changed = { ...record, extension };
+  const next = record.spec.state === 'STARTING' ? withStartupState(changed) : changed;
+  // A default probe also fails while the port stays open. A container has a port check besides.
+  const hasReopened =
+    hasNoResponse(check) && result.status === 'passing' && !isDefaultCheck(record, checkId);
   const engineCheck = findEngineCheck(record);
   if (!hasReopened || engineCheck === undefined) return next;
   // Another process may have the port now. A restarting engine assigns ports before it responds.
@@ -149,7 +169,8 @@ export function resetChecks(record: InstanceRecord, output: string, time: number
   });
   const extension = applyExtensionSpec(undefined, { ...extensionSpec, checks }, toStamp(time));
   const { maintenance } = record.extension.health;
-  return { ...record, extension: { ...extension, health: { ...extension.health, maintenance } } };
+  const health = { ...extension.health, maintenance };
+  return withStartupState({ ...record, extension: { ...extension, health } });
 }
 
 /**

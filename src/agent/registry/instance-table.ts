@@ -8,6 +8,7 @@ import type { DesiredInstance, Registration } from '../../client/index.js';
 import { isRoutable } from '../../common/catalog/routing.js';
 import { parseToken } from '../../common/codec/api-token.js';
 import type { Check } from '../../common/health/check-loop.js';
+import type { ProbeMemory } from '../../common/health/default-probe.js';
 import { OUTLASTS_EXPIRY_VERSION } from '../../common/model/access-versions.js';
 import { overloadedError, RollcallError } from '../../common/model/errors.js';
 import { getMaintenanceReason } from '../../common/model/extension-changes.js';
@@ -233,13 +234,14 @@ export class InstanceTable {
   }
 
   #createEntry(record: InstanceRecord, session: IdentitySession): Entry {
-    const { time, logger, checkTimers } = this.#deps.context;
+    const { time, logger, checkTimers, random } = this.#deps.context;
     const { service, id } = record.spec;
     const checks = new InstanceChecks({
       time,
       isContinued: this.#deps.isContinued,
-      loadCheck: (probe) => this.#loadCheck(probe, entry),
+      loadCheck: (probe, memory) => this.#loadCheck(probe, entry, memory),
       checkTimers,
+      random,
       onResult: (checkId, result, isCurrent) =>
         this.#changeEntry(entry, () => {
           if (isCurrent()) void this.recordResult(entry, checkId, result);
@@ -265,11 +267,15 @@ export class InstanceTable {
   }
 
   /** A path check uses loopback if the advertised address is unknown or not this host's own. */
-  async #loadCheck(probe: Probe | CommandProbe, entry: Entry): Promise<Check> {
+  async #loadCheck(
+    probe: Probe | CommandProbe,
+    entry: Entry,
+    memory?: ProbeMemory,
+  ): Promise<Check> {
     const { spec } = entry.record;
     const { loadCheck, isLocalAddress, settings } = this.#deps.context;
     if ('args' in probe) return loadCheck(probe);
-    if (!isOwnHostProbe(probe)) return this.#checkHosts.loadCheck(probe, spec);
+    if (!isOwnHostProbe(probe)) return this.#checkHosts.loadCheck(probe, spec, memory);
     // The first registration detects the address.
     if ((settings.address ?? this.#detectedAddress) === undefined) await entry.lastWrite;
     if (entry.registration?.revision) this.#detectedAddress = entry.registration.instance.address;
@@ -279,6 +285,7 @@ export class InstanceTable {
     return this.#checkHosts.loadCheck(
       withAddress(probe, isLocal ? address : 'localhost'),
       instance,
+      memory,
     );
   }
 

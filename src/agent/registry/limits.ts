@@ -21,3 +21,9 @@ export const PRUNE_WAIT_MS = 15_000;
 export const SETTING_REFRESH_MS = 60_000;
 /** How long that read may delay the check, which must also run while the cluster is down. */
 export const SETTING_TIMEOUT_MS = 1_000;
+
+/**
+ * Default probes start at multiples of this time, because waking the process costs more than a
+ * probe. With the most instances, a batch delays the proxy by about 10 ms.
+ */
+export const PROBE_BATCH_MS = 100;

@@ -4,6 +4,7 @@ import { readdir, readFile, rm, stat, utimes } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { dirname } from 'node:path';
 import { CHECK_TIMERS, type Check, type CheckTimers } from '../../common/health/check-loop.js';
+import { isDefaultTarget, type ProbeMemory } from '../../common/health/default-probe.js';
 import type { Random } from '../../common/lib/environment.js';
 import { renamePath, syncDirectory, writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
 import {
@@ -40,7 +41,8 @@ export interface RegistryDeps {
   readBootId(): Promise<string>;
   /** Returns whether an address or name belongs to this host, as opposed to a NAT gateway. */
   isLocalAddress(address: string): Promise<boolean>;
-  loadCheck(probe: Probe | CommandProbe): Promise<Check>;
+  /** Only a default probe uses `memory`, which all its runs for one server share. */
+  loadCheck(probe: Probe | CommandProbe, memory?: ProbeMemory): Promise<Check>;
 }
 
 /**
@@ -66,12 +68,14 @@ export const systemRegistryDeps: RegistryDeps = {
   readBootId: () => readFile('/proc/sys/kernel/random/boot_id', 'utf8').catch(estimateBootMinute),
   isLocalAddress,
   // An agent that has only TTL checks does not load the probes.
-  async loadCheck(probe) {
+  async loadCheck(probe, memory = {}) {
     if ('args' in probe)
       return (await import('../../common/health/probes/command-probe.js')).createCommandProbe(
         probe.args,
       );
-    return (await import('../../common/health/probes/probe.js')).createProbe(probe.target);
+    const { createDefaultProbe, createProbe } = await import('../../common/health/probes/probe.js');
+    const { target } = probe;
+    return isDefaultTarget(target) ? createDefaultProbe(target, memory) : createProbe(target);
   },
 };
 

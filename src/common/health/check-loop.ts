@@ -1,5 +1,5 @@
 /** Runs health checks with a timeout and at an interval. No timer keeps the process alive. */
-import type { Time } from '../lib/environment.js';
+import type { Random, Time } from '../lib/environment.js';
 import { sleep } from '../lib/time/timeout.js';
 import type { CheckResult } from '../model/health-check.js';
 
@@ -65,6 +65,13 @@ export function abandonOnAbort<T>(work: () => T | Promise<T>, signal: AbortSigna
       .then(resolve, reject)
       .finally(() => signal.removeEventListener('abort', onAbort));
   });
+}
+
+const JITTER_PERCENT = 10;
+
+/** Varies an interval at random, so that checks that start together spread out. */
+export function addJitter(intervalMs: number, random: Random): number {
+  return (intervalMs * (100 - JITTER_PERCENT + random.below(2 * JITTER_PERCENT + 1))) / 100;
 }
 
 export interface Schedule {

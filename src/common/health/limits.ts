@@ -24,3 +24,9 @@ export const PROBES_AT_ONCE_MAX = 500;
  * probably still starting.
  */
 export const CHECK_STARTING_INTERVAL_MS = 500;
+/** Interval of the default probe. With its timeout, a frozen server is noticed within 15 s. */
+export const DEFAULT_PROBE_INTERVAL_MS = 3_000;
+/** How long the default probe lets a new server speak first, or close the connection. */
+export const GREETING_WAIT_MS = 100;
+/** How long the default probe waits for a server to close a connection, before it tries more. */
+export const CLOSE_WAIT_MS = 1_000;

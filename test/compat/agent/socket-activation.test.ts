@@ -142,7 +142,7 @@ test('a restart finishes requests that outlast the idle connections, and ends ev
 
 test('a fixed port that a reload removes resets connections, and can be added again', async () => {
   const { agent, fixedTcp, restart } = await setUp();
-  agent.writeFile('tcp.yaml', { service: 'other', port: 1 });
+  agent.writeFile('tcp.yaml', { service: 'other', port: 1, 'default-probe': false });
   expect((await agent.control('reload')).code).toBe(0);
   await expect(send(fixedTcp)).rejects.toMatchObject({ code: 'ECONNRESET' });
   await restart();

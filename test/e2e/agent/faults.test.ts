@@ -19,7 +19,7 @@ async function setUp() {
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const agent = new AgentProcess(cluster.endpoints);
-  agent.writeFile('web.yaml', { service: 'web', id: 'file', port: 8000 });
+  agent.writeFile('web.yaml', { service: 'web', id: 'file', port: 8000, 'default-probe': false });
   const read = async () => (await client.instances('web')).instances;
   const list = async () =>
     (await read()).map(({ id, state, suspect }) => `${id} ${suspect ? 'suspect' : state}`).sort();

@@ -61,7 +61,7 @@ test('the agent stays ready, and reports a refused registration, a revoked token
   const { client, access, agent, tokenFile, stopCluster, read, expectProblems, expectRecord, run } =
     await setUp();
   const holder = await client.register('web', { address: '10.0.0.2', port: 80 }, { id: 'a' });
-  agent.writeFile('web.yaml', { service: 'web', id: 'a', port: 8000 });
+  agent.writeFile('web.yaml', { service: 'web', id: 'a', port: 8000, 'default-probe': false });
   await agent.start('--token-file', tokenFile);
 
   await expectProblems(['registration_refused']);
@@ -88,8 +88,8 @@ test('a service whose only registration is refused is explained, but only to its
   await access.setRole('narrow', ['register db']);
   writeFileSync(tokenFile, await access.createToken('narrow', { roles: ['narrow'] }));
   agent.writeFile('a.yaml', [
-    { service: 'web', port: 8000 },
-    { service: 'secret', port: 8001 },
+    { service: 'web', port: 8000, 'default-probe': false },
+    { service: 'secret', port: 8001, 'default-probe': false },
   ]);
   await agent.start('--token-file', tokenFile);
   const [secret, web] = ['secret', 'web'].map((service) => ({ service, code: 'DENIED' }));

@@ -17,7 +17,7 @@ async function setUp() {
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
   const agent = new AgentProcess(cluster.endpoints);
-  agent.writeFile('web.yaml', { service: 'web', port: 8000 });
+  agent.writeFile('web.yaml', { service: 'web', port: 8000, 'default-probe': false });
   const listPorts = async () => (await client.instances('web')).instances.map(({ port }) => port);
   return { cluster, client, agent, listPorts };
 }
@@ -65,11 +65,11 @@ test('a broken file is skipped at startup, and makes a reload change nothing', a
   await expect.poll(listPorts).toEqual([8000]);
   expect(agent.process.err).toEqual(mentioning('broken.yaml'));
 
-  agent.writeFile('web.yaml', { service: 'web', port: 8001 });
+  agent.writeFile('web.yaml', { service: 'web', port: 8001, 'default-probe': false });
   expect(await agent.control('reload')).toMatchObject({ code: 1, err: mentioning('broken.yaml') });
   expect(await listPorts()).toEqual([8000]);
 
-  agent.writeFile('broken.yaml', { service: 'db', port: 5432 });
+  agent.writeFile('broken.yaml', { service: 'db', port: 5432, 'default-probe': false });
   agent.process.kill('SIGHUP');
   await expect.poll(listPorts).toEqual([8001]);
 });
@@ -159,7 +159,7 @@ test('an agent that cannot open a port changes no registration', async () => {
   const occupant = createServer().listen(agent.ports.http, '127.0.0.1');
   onTestFinished(() => void occupant.close());
   await once(occupant, 'listening');
-  agent.writeFile('web.yaml', { service: 'web', port: 8001 });
+  agent.writeFile('web.yaml', { service: 'web', port: 8001, 'default-probe': false });
   const readState = () => readdirSync(join(agent.dataDir, 'registry', 'instances'));
   const state = readState();
 
@@ -209,8 +209,8 @@ test('a reload fails while the cluster refuses a registration, but not while it 
   const { cluster, client, agent, listPorts } = await setUp();
   const holder = await client.register('db', { address: '10.0.0.2', port: 80 }, { id: 'a' });
   await agent.start();
-  agent.writeFile('db.yaml', { service: 'db', id: 'a', port: 5432 });
-  agent.writeFile('web.yaml', { service: 'web', port: 8001 });
+  agent.writeFile('db.yaml', { service: 'db', id: 'a', port: 5432, 'default-probe': false });
+  agent.writeFile('web.yaml', { service: 'web', port: 8001, 'default-probe': false });
   const refused = { code: 1, err: expect.stringMatching(/db.yaml.*ID_IN_USE/) };
   expect(await agent.control('reload')).toMatchObject(refused);
   expect(await listPorts()).toContain(8001);
@@ -218,6 +218,6 @@ test('a reload fails while the cluster refuses a registration, but not while it 
   await holder.close();
   expect((await agent.control('reload')).code).toBe(0);
   await cluster.killAll();
-  agent.writeFile('web.yaml', { service: 'web', port: 8002 });
+  agent.writeFile('web.yaml', { service: 'web', port: 8002, 'default-probe': false });
   expect((await agent.control('reload')).code).toBe(0);
 });

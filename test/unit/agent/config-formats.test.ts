@@ -10,12 +10,34 @@ const parseService = (text: string, address?: string) =>
 const parseJson = (value: unknown) => parseConsulFile(JSON.stringify(value), 'h1');
 
 describe('the YAML format', () => {
+  test.each([
+    ['', ['responds:a']],
+    ['checks: []', ['responds:a']],
+    ['default-probe: false', []],
+    ['protocol: udp', []],
+    ['checks: [/health]', ['service:a']],
+    ['checks: [{ ttl: 10s }]', ['service:a']],
+    ['checks: [{ ttl: 10s }], default-probe: true', ['service:a', 'responds:a']],
+  ])('a service with { %s } has the checks %j', (fields, ids) => {
+    const { checks } = parseService(`{ service: web, id: a, port: 80, ${fields} }`);
+    expect(checks.map(({ id }) => id)).toEqual(ids);
+  });
+
+  test("a service in Consul's format gets no default probe", () => {
+    expect(parseJson({ service: { name: 'web', port: 80 } })[0]!.service.checks).toEqual([]);
+  });
+
   test('a file may have entries, lists and empty documents', () => {
     const text = `service: web\nport: 80\n---\n# nothing\n---
 - { service: db, select: primary, listen: 5432 }
 - { service: api, listen: 81, protocol: http }`;
     expect(parseYaml(text)).toMatchObject([
-      { service: { spec: { service: 'web', id: 'h1-80', address: '', port: 80 }, checks: [] } },
+      {
+        service: {
+          spec: { service: 'web', id: 'h1-80', address: '', port: 80 },
+          checks: [{ id: 'responds:h1-80' }],
+        },
+      },
       { fixedPort: { service: 'db', select: 'primary', listen: 5432, protocol: 'tcp' } },
       { fixedPort: { service: 'api', listen: 81, protocol: 'http' } },
     ]);

@@ -24,6 +24,17 @@ describe.each([
     expect(toService(withLabels(starting, PORT), HOST).engineCheck.status).toBe('critical');
   });
 
+  test('a container without a HEALTHCHECK gets the default probe, unless a label turns it off', () => {
+    const plain = { ...healthy, State: { ...healthy.State, Health: undefined } };
+    const listChecks = (container: Container, labels = {}) =>
+      toService(withLabels(container, { ...PORT, ...labels }), HOST).checks.map(
+        ({ id }) => id.split(':')[0],
+      );
+    expect(listChecks(plain)).toEqual(['port', 'responds']);
+    expect(listChecks(plain, { 'rollcall.default-probe': 'false' })).toEqual(['port']);
+    expect(listChecks(healthy)).toEqual(['port']);
+  });
+
   test.each([
     ['address', '169.254.169.254'],
     ['checks', 'http://169.254.169.254/'],

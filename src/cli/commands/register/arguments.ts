@@ -32,6 +32,7 @@ export interface RegisterFlags extends CheckFlags {
   readonly sessionTimeout?: number;
   readonly grace?: number;
   readonly takeover?: true;
+  readonly defaultProbe?: boolean;
 }
 
 /**

@@ -8,12 +8,14 @@ import { Option } from 'commander';
 import type { InternalClient } from '../../../client/api/internal.js';
 import type { Client, Instance, InstancePatch, Registration } from '../../../client/index.js';
 import { systemHostNetwork } from '../../../client/registration/address/host-network.js';
+import { DEFAULT_CHECK_ID, toDefaultProbe } from '../../../common/health/default-probe.js';
+import type { MonitorCheck } from '../../../common/health/local/check-monitor.js';
 import { isLoopback } from '../../../common/lib/net/address.js';
 import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { systemTime } from '../../../common/lib/time/system-clock.js';
 import { withTimeout } from '../../../common/lib/time/timeout.js';
 import { isRollcallError, messageWithoutCode } from '../../../common/model/errors.js';
-import type { PeriodicCheck } from '../../../common/model/periodic-check.js';
+import { SHUTDOWN_WAIT_MS_MAX, waitForActiveRequests } from '../../active-requests.js';
 import { type Command, withClient } from '../../command-helpers.js';
 import { Exit, Failure } from '../../errors.js';
 import { type ProgramExit, runProgram } from '../../exec/run-program.js';
@@ -55,12 +57,14 @@ import { listUdpAddresses } from './udp-ports.js';
 const HELP = `
 With COMMAND: it gets its port in $PORT; without --port a free one is picked. It starts even if the cluster
 is unreachable, and is registered as soon as the cluster responds. It does not start if the cluster rejects the
-registration, for example because the ID is in use. The instance is STARTING until the port accepts
-connections; with --protocol udp, until it is bound (on Linux; elsewhere it is UP at once).
+registration, for example because the ID is in use. Without --check, the instance is STARTING until the
+server responds, and a suspect once it has been silent for the session timeout. For protocols other than HTTP
+and gRPC an open port is enough; with --protocol udp, a bound one (on Linux; elsewhere it is UP at once).
 If the port is already open and a live registration has the ID, COMMAND starts, but is registered
 only once the ID is free, unless you specify --takeover.
 Signals are forwarded to COMMAND; SIGINT and SIGTERM only after the instance is DRAINING and its callers know.
-That takes up to 20 s if some poll, so raise a process manager's stop timeout of 10 s to at least 30 s.
+That can take two minutes if some poll, so raise a process manager's stop timeout to 150 s. The signal also waits,
+for up to 9 s in all, until the active requests of agents and SDKs have ended.
 The manager must signal only this command: set KillMode=mixed in systemd, and --no-treekill in PM2.
 It warns at its start if these settings are missing.
 When COMMAND exits, the instance is deregistered and this command exits with the same exit code or signal.
@@ -93,7 +97,8 @@ export function addRegister(program: Command): void {
     .duration('--check-interval <duration>', 'time between health checks', 5_000)
     .duration('--check-timeout <duration>', 'timeout of each health check', 2_000)
     .option('--check-rise <n>', 'consecutive successes that mark it UP', parsePositiveInteger, 2)
-    .option('--check-fall <n>', 'consecutive failures that mark it DOWN', parsePositiveInteger, 3);
+    .option('--check-fall <n>', 'consecutive failures that mark it DOWN', parsePositiveInteger, 3)
+    .option('--no-default-probe', 'without --check, COMMAND is UP once its port is open');
   const timeoutHelp = 'deregister after this long without a heartbeat; default: 10s';
   const graceHelp = 'deregister this long after the process dies; default: 2s';
   command
@@ -161,8 +166,9 @@ async function runRegister(command: Command, request: RegisterInvocation): Promi
   const port = await choosePort(request);
   const registerArgs = toRegisterArgs(request, port);
   await withClient(command, async (client) => {
-    const reportHealth = await createCheckReporter(checks, registerArgs);
-    if (!isWrapped) return registerExistingServer(client, registerArgs, reportHealth);
+    const reportChecks = await createCheckReporter(checks, registerArgs);
+    if (!isWrapped) return registerExistingServer(client, registerArgs, reportChecks);
+    const reportHealth = reportChecks ?? createDefaultReporter(registerArgs, flags.defaultProbe);
     const { code, signal } = await runAndRegister(client, commandLine, registerArgs, reportHealth);
     if (code !== 0) throw new Exit(code, '', '', signal);
   });
@@ -187,7 +193,7 @@ async function registerExistingServer(
 }
 
 async function createCheckReporter(
-  checks: readonly PeriodicCheck[],
+  checks: readonly MonitorCheck[],
   registerArgs: RegisterArgs,
 ): Promise<HealthReporter | undefined> {
   if (checks.length === 0) return undefined;
@@ -253,8 +259,8 @@ const INITIAL_RESPONSE_MS = 1_000;
 
 /**
  * Runs COMMAND regardless of cluster availability, and registers it as soon as the cluster
- * responds. The instance is STARTING until its port accepts connections, UP while it runs (or as
- * its health check decides), DRAINING before a termination signal is forwarded, and deregistered
+ * responds. The instance is STARTING, UP or DOWN as
+ * `reportHealth` decides, DRAINING before a termination signal is forwarded, and deregistered
  * when it exits.
  * Invariant: COMMAND never outlives this process. Rejects if the cluster rejects the initial
  * registration.
@@ -263,7 +269,7 @@ async function runAndRegister(
   client: Client,
   commandLine: readonly string[],
   registerArgs: RegisterArgs,
-  reportHealth: HealthReporter | undefined,
+  reportHealth: HealthReporter,
 ): Promise<ProgramExit> {
   const { service, target, options } = registerArgs;
   const registration = await client.register(service, target, {
@@ -275,18 +281,12 @@ async function runAndRegister(
   });
   const rejectionSignal = await awaitInitialResponse(registration);
   const doneController = new AbortController();
-  const hasExplicitAddress = target.address !== undefined || options.advertise !== undefined;
-  const reportState =
-    reportHealth ??
-    createPortReporter(hasExplicitAddress, (instance) =>
-      resolveListenAddress(instance, registerArgs),
-    );
   void registration.ready().then(
     async () => {
       const { instance, revision } = registration;
       logRegistration(registration, `${instance.state} at ${instance.url}, rev ${revision}`);
       void logStateChanges(registration, doneController.signal);
-      await reportState(registration, doneController.signal);
+      await reportHealth(registration, doneController.signal);
     },
     () => undefined,
   );
@@ -301,8 +301,7 @@ async function runAndRegister(
     beforeTerminate: async (signal) => {
       note(`rollcall: ${service}: ${signal}: draining`);
       doneController.abort();
-      const error = await registration.announceDrain();
-      if (error) logRegistration(registration, `could not be marked as DRAINING: ${error.message}`);
+      await drain(client, registration);
     },
   });
   const hasCrashed = programExit.code !== 0 && !doneController.signal.aborted;
@@ -315,6 +314,19 @@ async function runAndRegister(
   const outcome = registration.revision === 0 ? 'was never registered' : ending;
   note(`rollcall: ${service}: ${outcome}, ${commandLine[0]} ${exitText}`);
   return programExit;
+}
+
+/** Resolves when the server may get its signal, at which many servers exit at once. */
+async function drain(client: Client, registration: Registration): Promise<void> {
+  const deadlineMs = systemTime.nowMs() + SHUTDOWN_WAIT_MS_MAX;
+  const error = await registration.announceDrain();
+  if (error)
+    return logRegistration(registration, `could not be marked as DRAINING: ${error.message}`);
+  if (registration.revision === 0) return;
+  await waitForActiveRequests(client, [registration], {
+    timeoutMs: deadlineMs - systemTime.nowMs(),
+    log: (text) => note(`rollcall: ${registration.service}: ${text}`),
+  });
 }
 
 /**
@@ -448,17 +460,15 @@ async function isPortOpen({ address, port, protocol }: RegisterArgs['target']): 
 }
 
 /**
- * Returns a reporter that marks the instance UP once its server listens. Loopback is
- * probed too, because the registered address may be unreachable from this machine (NAT).
- * `hasExplicitAddress` says whether the user specified the address. `getListenAddress` maps the
- * advertised instance to the address on which the server listens.
+ * Returns a reporter that waits until the server listens, and then runs the default probe. Without
+ * that, the instance is UP at once. Loopback is tried too, because the registered address may be
+ * unreachable from this machine (NAT).
  */
-function createPortReporter(
-  hasExplicitAddress: boolean,
-  getListenAddress: (instance: Instance) => ListenAddress,
-): HealthReporter {
+function createDefaultReporter(registerArgs: RegisterArgs, isProbed = true): HealthReporter {
+  const { target, options } = registerArgs;
+  const hasExplicitAddress = target.address !== undefined || options.advertise !== undefined;
   return async (registration, signal) => {
-    const { address, port, protocol } = getListenAddress(registration.instance);
+    const { address, port, protocol } = resolveListenAddress(registration.instance, registerArgs);
     const isListening = getListeningTest(protocol);
     const hosts = [...new Set([address, ...LOOPBACK_ADDRESSES])];
     const doneController = new AbortController();
@@ -477,14 +487,25 @@ function createPortReporter(
       listeningHost !== address && isLoopback(address) && !hasExplicitAddress;
     if (!shouldChangeAddress && listeningHost !== address)
       warnIfUnreachable(registration, listeningHost);
-    const patch: InstancePatch = shouldChangeAddress
-      ? { state: 'UP', address: listeningHost }
-      : { state: 'UP' };
-    while (!signal.aborted && !registration.signal.aborted) {
-      if (await trySet(registration, patch)) return;
-      await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
-    }
+    const patch: InstancePatch = shouldChangeAddress ? { address: listeningHost } : {};
+    const endpoint = { address: listeningHost, port, protocol };
+    const probe = isProbed ? toDefaultProbe(endpoint, options.sessionTimeoutMs) : undefined;
+    if (probe === undefined) return setWithRetries(registration, { ...patch, state: 'UP' }, signal);
+    if (shouldChangeAddress) await setWithRetries(registration, patch, signal);
+    const check = { ...probe, id: DEFAULT_CHECK_ID, probe: probe.target };
+    await (await createCheckReporter([check], registerArgs))?.(registration, signal);
   };
+}
+
+async function setWithRetries(
+  registration: Registration,
+  patch: InstancePatch,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted && !registration.signal.aborted) {
+    if (await trySet(registration, patch)) return;
+    await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
+  }
 }
 
 async function warnIfSlowToListen(
@@ -531,9 +552,9 @@ function warnIfUnreachable(registration: Registration, listeningHost: string): v
 /** Applies the patch. Returns false after a retryable error, and true otherwise. */
 async function trySet(registration: Registration, patch: InstancePatch): Promise<boolean> {
   try {
-    const { revision, url } = await registration.set(patch);
+    const { revision, state, url } = await registration.set(patch);
     const addressSuffix = patch.address === undefined ? '' : ` at ${url}`;
-    logRegistration(registration, `UP${addressSuffix}, rev ${revision}`);
+    logRegistration(registration, `${patch.state ?? state}${addressSuffix}, rev ${revision}`);
     return true;
   } catch (error) {
     return !isRollcallError(error) || !error.retryable;

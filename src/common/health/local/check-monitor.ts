@@ -18,12 +18,14 @@ import {
 import type { CheckFunction, PeriodicCheck } from '../../model/periodic-check.js';
 import {
   abandonOnAbort,
+  addJitter,
   CHECK_TIMERS,
   type Check,
   type CheckTimers,
   runCheck,
   runPeriodically,
 } from '../check-loop.js';
+import type { DefaultTarget, ProbeMemory } from '../default-probe.js';
 import { CHECK_STARTING_INTERVAL_MS } from '../limits.js';
 import { type InstanceEndpoint, parseProbeUrl } from '../probe-target.js';
 import { createResult } from '../probes/probe-policy.js';
@@ -35,8 +37,6 @@ const TIMEOUT_MS_DEFAULT = 2_000;
 const FAILURES_DEFAULT = 2;
 /** The timeout of a write to the cluster. A failed write is repeated after the next result. */
 const REPORT_TIMEOUT_MS = 2_000;
-/** The random jitter of an interval, so that many checks of one server spread out. */
-const JITTER_PERCENT = 10;
 
 interface WriteOptions {
   readonly timeoutMs: number;
@@ -59,8 +59,13 @@ export interface CheckSink {
   onRecheck(listener: (revision: number) => void): void;
 }
 
+/** A check of the application, or the default probe with its schedule. */
+export interface MonitorCheck extends Omit<PeriodicCheck, 'probe'> {
+  readonly probe: PeriodicCheck['probe'] | DefaultTarget;
+}
+
 export interface CheckMonitorOptions {
-  readonly checks: readonly PeriodicCheck[];
+  readonly checks: readonly MonitorCheck[];
   /** A static instance outlives its monitor, so the end of its drain must not wait for one. */
   readonly isStatic?: boolean | undefined;
   /** Returns the address on which the server listens, for URLs without a host. */
@@ -76,7 +81,7 @@ export interface CheckMonitorOptions {
 }
 
 interface MonitoredCheck {
-  readonly options: PeriodicCheck;
+  readonly options: MonitorCheck;
   readonly kind: CheckKind;
   readonly run: Check;
   readonly tracker: HealthStateTracker;
@@ -183,8 +188,7 @@ export class CheckMonitor {
     const { intervalMs = INTERVAL_MS_DEFAULT } = options;
     const { random = systemRandom } = this.#options;
     const maxMs = tracker.state === 'STARTING' ? CHECK_STARTING_INTERVAL_MS : TIMER_MS_MAX;
-    const percent = 100 - JITTER_PERCENT + random.below(2 * JITTER_PERCENT + 1);
-    return Math.min((intervalMs * percent) / 100, maxMs);
+    return Math.min(addJitter(intervalMs, random), maxMs);
   }
 
   async #run(check: MonitoredCheck, signal: AbortSignal): Promise<void> {
@@ -280,15 +284,21 @@ function describeResult({ id, status, output }: CheckReport): string {
 }
 
 function createCheck(
-  check: PeriodicCheck,
+  check: MonitorCheck,
   { getEndpoint, onFunctionError }: CheckMonitorOptions,
 ): Pick<MonitoredCheck, 'kind' | 'run'> {
   const { probe } = check;
   if (typeof probe === 'function')
     return { kind: 'custom', run: createFunctionCheck(probe, onFunctionError) };
-  const getTarget = () => parseProbeUrl(probe, getEndpoint(), toProbeSettings(check))!;
   // Programs that have only check functions do not load the network probes.
   const probes = import('../probes/probe.js');
+  if (typeof probe !== 'string') {
+    const memory: ProbeMemory = {};
+    const run: Check = async (signal) => (await probes).createDefaultProbe(probe, memory)(signal);
+    return { kind: probe.kind, run };
+  }
+  const getTarget = () =>
+    parseProbeUrl(probe, getEndpoint(), toProbeSettings({ ...check, probe }))!;
   const run: Check = async (signal) => (await probes).createProbe(getTarget())(signal);
   return { kind: getTarget().kind, run };
 }

@@ -8,9 +8,11 @@ import type { HostPort } from '../../lib/net/address.js';
 import { findResourceLimitHint } from '../../model/error-classification.js';
 import type { CheckResult, ProbeTarget } from '../../model/health-check.js';
 import { abandonOnAbort, type Check, runCheck } from '../check-loop.js';
+import type { DefaultTarget, ProbeMemory } from '../default-probe.js';
 import { probeGrpc } from './grpc-probe.js';
 import { probeHttp } from './http-probe.js';
 import { createResult, type ProbeContext, UNRESTRICTED } from './probe-policy.js';
+import { probeResponse } from './response-probe.js';
 
 /** Errors that mean no response at all, not even a refusal, so that the network may be at fault. */
 const NO_RESPONSE_MESSAGES: Readonly<Record<string, string>> = {
@@ -32,11 +34,23 @@ const CONNECT_FAILURE_MESSAGES: Readonly<Record<string, string>> = {
 };
 
 export function createProbe(target: ProbeTarget, policy = UNRESTRICTED): Check {
+  return withFailureResults((signal) => {
+    if (target.kind === 'http') return probeHttp(target, { policy, signal });
+    if (target.kind === 'grpc') return probeGrpc(target, { policy, signal });
+    return probeTcp(target, { policy, signal });
+  });
+}
+
+/** All runs for one server share `memory`. */
+export function createDefaultProbe(target: DefaultTarget, memory: ProbeMemory): Check {
+  return withFailureResults((signal) => probeResponse(target, memory, signal));
+}
+
+/** Turns the errors of connections into critical results. */
+function withFailureResults(probe: Check): Check {
   return async (signal) => {
     try {
-      if (target.kind === 'http') return await probeHttp(target, { policy, signal });
-      if (target.kind === 'grpc') return await probeGrpc(target, { policy, signal });
-      return await probeTcp(target, { policy, signal });
+      return await probe(signal);
     } catch (error) {
       signal.throwIfAborted();
       const resourceLimit = findResourceLimitHint(error);
