@@ -93,8 +93,8 @@ test(
     await expect.poll(() => readLog('web-out'), WAIT).toContain('stopped as DRAINING');
     expect(readLog('web-error')).not.toContain('PM2');
     for (const [name, flag, missing] of [
-      ['a', '--merge-logs', '--no-treekill --kill-timeout 30000'],
-      ['b', '--no-treekill', '--kill-timeout 30000'],
+      ['a', '--merge-logs', '--no-treekill --kill-timeout 150000'],
+      ['b', '--no-treekill', '--kill-timeout 150000'],
     ]) {
       await pm2(
         `start rollcall --interpreter none --name ${name} ${flag} -- register ${name} -- sleep 600`,

@@ -21,7 +21,7 @@ export async function findManagerWarning(signal: AbortSignal): Promise<string | 
 function findPm2Warning(env: NodeJS.ProcessEnv): string | undefined {
   const flags: string[] = [];
   if (env.treekill === 'true') flags.push('--no-treekill');
-  if ((env.kill_timeout ?? env.PM2_KILL_TIMEOUT) === undefined) flags.push('--kill-timeout 30000');
+  if ((env.kill_timeout ?? env.PM2_KILL_TIMEOUT) === undefined) flags.push('--kill-timeout 150000');
   if (flags.length === 0) return undefined;
   return `PM2 will stop the server before it is drained, so calls will fail: run \`pm2 start\` with ${flags.join(' ')}`;
 }
