@@ -21,6 +21,8 @@ export interface ServerSlot extends Target {
   readonly id: string;
   readonly address: string;
   readonly protocol: 'http' | 'grpc';
+  /** The flags of `rollcall drain`. Default: those that leave requests no extra time. */
+  readonly drainFlags?: readonly string[];
 }
 
 export interface Deployment {
@@ -52,7 +54,11 @@ async function terminate(program: Program): Promise<void> {
 /** Runs `rollcall drain SERVICE/ID -- COMMAND`, with a command that lasts as long as `restart`. */
 export async function drainAround(
   network: Network,
-  { service, region }: Target,
+  {
+    service,
+    region,
+    drainFlags = ['--delay=1ms', '--timeout=1m'],
+  }: Target & Pick<ServerSlot, 'drainFlags'>,
   id: string,
   restart: () => Promise<unknown>,
 ): Promise<void> {
@@ -62,8 +68,7 @@ export async function drainAround(
     MAIN,
     'drain',
     `${service}/${id}`,
-    '--delay=1ms',
-    '--timeout=1m',
+    ...drainFlags,
     '--',
     ...command,
   ];
@@ -102,7 +107,7 @@ function deployWithRegister(slot: ServerSlot): Deployment {
 function deployWithFile(slot: ServerSlot): Deployment {
   const { network, region, service, id, address, protocol } = slot;
   const directory = `${SERVER_HOSTS[region]}.d`;
-  const entry = { service, id, address, port: 8080, protocol, checks: [`tcp://${address}:8080`] };
+  const entry = { service, id, address, port: 8080, protocol };
   const file = network.write(`${directory}/${id}.yaml`, JSON.stringify(entry));
   let program = exec(slot, getServerCommand(slot));
   return {

@@ -64,10 +64,10 @@ export class Network {
   readonly calls = new Map<string, Call[]>(CALLERS.map(({ name }) => [name, []]));
   readonly directory = temporaryDirectory();
   readonly hosts = new Hosts();
-  readonly #installed: Installed;
+  readonly #installed: Installed | undefined;
   readonly #finishedCommands = new Set<string>();
 
-  private constructor(installed: Installed) {
+  private constructor(installed?: Installed) {
     this.#installed = installed;
     onTestFinished(() => this.hosts.close());
     for (const [host, address] of Object.entries(ADDRESSES)) {
@@ -78,6 +78,12 @@ export class Network {
 
   static async open(context: TestContext): Promise<Network> {
     return new Network(await install(context));
+  }
+
+  /** Opens a network that can run only the callers of `callers.mjs`. */
+  static openWithoutTools(context: TestContext): Network {
+    skipIfMissing(context, describeMissingNamespaceSupport());
+    return new Network();
   }
 
   /** Runs a command line, without the word `rollcall`, and returns its output. */
@@ -99,11 +105,15 @@ export class Network {
     await this.run('status --wait --timeout 2m', region);
   }
 
+  async startClientAgent(): Promise<void> {
+    const flags = '--name client --data-dir agent --dns-port 53'.split(' ');
+    await this.exec('client', [process.execPath, MAIN, 'agent', ...flags]).until(/^ready/);
+  }
+
   /** Starts all callers. `getTarget` takes the name of a caller. */
   async startCallers(getTarget: (name: string) => Target): Promise<void> {
-    const { envoy, grpcClient } = this.#installed;
-    const agentFlags = '--name client --data-dir agent --dns-port 53'.split(' ');
-    await this.exec('client', [process.execPath, MAIN, 'agent', ...agentFlags]).until(/^ready/);
+    const { envoy, grpcClient } = this.#installed!;
+    await this.startClientAgent();
     const callers = CALLERS.flatMap(({ name, properties }) => {
       const { service, region } = getTarget(name);
       return properties ? [name, service, ADDRESSES[region], ...properties].join() : [];
@@ -153,7 +163,7 @@ export class Network {
       'logging.level.root': 'off',
     };
     return this.#read(
-      this.#installed.startJvm({ ...common, ...properties }, this.#getPrefix(host)),
+      this.#installed!.startJvm({ ...common, ...properties }, this.#getPrefix(host)),
     );
   }
 

@@ -1,7 +1,8 @@
 /**
- * Restarts three servers that take 10 s to boot, one at a time, for each caller and each way to
- * register. Each caller has a service of its own, so that no slower reader lengthens its drain wait.
- * A reader of the whole catalog would do that too, so it has a cluster of its own.
+ * Restarts three servers, one at a time, for each caller and each way to register. They have no
+ * check, and open their port 10 s before they respond. Each caller has a service of its own, so that
+ * no slower reader lengthens its drain wait. A reader of the whole catalog would do that too, so it
+ * has a cluster of its own.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,10 +15,18 @@ import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { COMPILE_TIMEOUT_MS, type Program } from '../../support/system/languages.js';
 import { CALLERS, type Caller, DUBBO_SERVICES } from './callers.js';
 import { drainAround, isCalled, SERVER_HOSTS, type ServerSlot, WAIT, WAYS } from './deployments.js';
-import { ADDRESSES, Network, type Region, START_TIMEOUT_MS, type Target } from './network.js';
+import {
+  ADDRESSES,
+  Network,
+  PROGRAMS,
+  type Region,
+  START_TIMEOUT_MS,
+  type Target,
+} from './network.js';
 
 const SERVERS = [1, 2, 3];
 const BOOT_MS = 10_000;
+const LONG_REQUEST_MS = 8_000;
 /** Callers have forgotten earlier servers once none of their calls has failed for this long. */
 const QUIET_MS = 5_000;
 const CREATE_TOKEN = 'access token create containers --role service';
@@ -201,3 +210,39 @@ test(
   },
   COMPILE_TIMEOUT_MS + 30 * 60_000,
 );
+
+test('a rolling restart without any setting cuts no request of 8 s from the SDK or the proxy', async (context) => {
+  skipIfMissing(context, describeMissingEngine('podman'));
+  const network = Network.openWithoutTools(context);
+  const { engine, reload } = await startRegion(network, 'east');
+  await network.startClientAgent();
+  const deploy = async ([way, start]: [string, (typeof WAYS)[string]], i: number) => {
+    const service = `web${i}`;
+    const slots = SERVERS.map((server): ServerSlot => {
+      const [address, id] = [`10.2.${server}.${10 + i}`, `s${i}-${server}`];
+      network.hosts.addAddress('servers', `${address}/16`);
+      const target = { service, region: 'east', protocol: 'http' } as const;
+      return { ...target, network, engine, address, id, drainFlags: [] };
+    });
+    return { way, service, slots, deployments: await Promise.all(slots.map(start)) };
+  };
+  // A server with the SDK aborts its requests after `shutdownTimeoutMs`, which is 7 s.
+  const ways = Object.entries(WAYS).filter(([way]) => way !== 'SDK');
+  const cells = await Promise.all(ways.map(deploy));
+  await reload();
+  const checks = cells.map(async ({ way, service, slots, deployments }) => {
+    await network.run(`wait ${service} --min 3 ${WAIT}`);
+    const node = ['env', `WORK_MS=${LONG_REQUEST_MS}`, process.execPath];
+    const args = ['10', `sdk:${service}:0`, `proxy:${service}:8658`];
+    const callers = network.exec('client', [...node, join(PROGRAMS, 'callers.mjs'), ...args]);
+    const untilCalled = () =>
+      until(() => slots.every(isCalled), `${way}: all servers are called`, START_TIMEOUT_MS);
+    await untilCalled();
+    for (const deployment of deployments) await deployment.restart();
+    await untilCalled();
+    await sleep(LONG_REQUEST_MS + QUIET_MS);
+    printProgress(`${way}, requests of 8 s: ${callers.lines.length} failed`);
+    expect.soft([...callers.lines.slice(0, 3), callers.stderr], way).toEqual(['']);
+  });
+  await Promise.all(checks);
+}, 600_000);

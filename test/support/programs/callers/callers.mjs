@@ -1,14 +1,16 @@
 /**
  * Calls services at a constant rate. Arguments: the calls per second, then the callers. Each is a key
  * of CALLERS or the name of a local reverse proxy, a service and a port, as in `nginx:web:8001`. The
- * path of a request is the caller's name. It prints `NAME failed REASON` if a call fails.
+ * path of a request is the caller's name. It prints `NAME failed REASON` if a call fails. With the
+ * variable WORK_MS, each call is a POST, which is never repeated, and takes the server that long.
  */
 import { lookup } from 'node:dns/promises';
 import { get } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../../dist/client/index.js';
 
-const TIMEOUT_MS = 5_000;
+const WORK_MS = Number(process.env.WORK_MS ?? 0);
+const TIMEOUT_MS = WORK_MS + 5_000;
 const TIMEOUT_STEPS = 20;
 const DOMAIN = 'rollcall.internal';
 
@@ -17,8 +19,15 @@ const callers = args.map((arg) => arg.split(':'));
 const sdkService = callers.find(([name]) => name === 'sdk')?.[1];
 const discovery = sdkService && (await connect().discover(sdkService).ready());
 
-const request = (options) =>
-  new Promise((resolve, reject) => get(options, resolve).on('error', reject));
+function request(options) {
+  const work = WORK_MS > 0 && {
+    method: 'POST',
+    headers: { ...options.headers, 'work-ms': WORK_MS },
+  };
+  return new Promise((resolve, reject) =>
+    get({ ...options, ...work }, resolve).on('error', reject),
+  );
+}
 
 const CALLERS = {
   sdk: ({ path, signal }) => {

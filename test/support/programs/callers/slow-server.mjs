@@ -1,13 +1,13 @@
 /**
- * A server that opens its port after 10 s. Arguments: the address to listen on, `http` or `grpc`, and
- * a file that it creates at its first call. With a service and an ID after those, it registers with
- * the SDK. Otherwise SIGTERM ends it at once, so it hides no call that comes too late.
+ * A server that opens its port, and then loads for 10 s, as gunicorn does. Arguments: the address to
+ * listen on, `http` or `grpc`, and a file that it creates at its first call. With a service and an ID
+ * after those, it registers with the SDK. Otherwise SIGTERM ends it at once, so it hides no call that
+ * comes too late. A request's header `work-ms` says how long its response takes.
  */
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
-import { setTimeout as sleep } from 'node:timers/promises';
 
 const BOOT_MS = 10_000;
 const EMPTY_GRPC_MESSAGE = Buffer.alloc(5);
@@ -20,13 +20,23 @@ function respondWithGrpc(request, response) {
   request.resume().on('end', () => response.end(EMPTY_GRPC_MESSAGE));
 }
 
-await sleep(BOOT_MS);
+function respondWithHttp({ headers }, response) {
+  setTimeout(() => response.end(), Number(headers['work-ms'] ?? 0));
+}
+
+function noteFirstCall({ method }) {
+  if (method === 'OPTIONS') return;
+  server.off('request', noteFirstCall);
+  writeFileSync(calledFile, '');
+}
+
 const server =
   protocol === 'grpc'
     ? createHttp2Server(respondWithGrpc)
-    : createServer({ keepAliveTimeout: 0 }, (_, response) => response.end());
-server.once('request', () => writeFileSync(calledFile, ''));
+    : createServer({ keepAliveTimeout: 0 }, respondWithHttp);
+server.on('request', noteFirstCall);
 await once(server.listen(8080, address), 'listening');
+Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BOOT_MS);
 if (service === undefined) {
   // As PID 1 of a container, it would ignore the signal.
   process.on('SIGTERM', () => process.exit());
