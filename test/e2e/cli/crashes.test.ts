@@ -1,10 +1,12 @@
 /** Tests that the cluster can tell a crash of a wrapped command from a graceful stop. */
 import { expect, onTestFinished, test } from 'vitest';
+import { DEFAULT_CHECK_ID } from '../../../src/common/health/default-probe.js';
 import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { Processes } from '../../support/system/processes.js';
 
-const SERVER_SCRIPT = `require('node:http').createServer(({ url }) =>
+const SERVER_SCRIPT = `require('node:http').createServer(({ url }, response) =>
+  url === '*' ? response.end() :
   url === '/kill' ? process.kill(process.pid, 'SIGKILL') : process.exit(Number(url.slice(1)))
 ).listen(Number(process.env.PORT), '127.0.0.1')`;
 
@@ -38,7 +40,8 @@ test.each([
     else await fetch(`${last.url}/${end}`).catch(() => {});
     await registrar.ended;
     await until(() => web.instances.length === 0, 'the deregistration');
-    expect([last.state, (last.checks ?? []).map(({ output }) => output)]).toEqual([state, outputs]);
+    const reported = (last.checks ?? []).filter(({ id }) => id !== DEFAULT_CHECK_ID);
+    expect([last.state, reported.map(({ output }) => output)]).toEqual([state, outputs]);
     // The alerts use the same reason.
     const { out } = await processes.run(
       'status',

@@ -8,6 +8,7 @@
  * no application and no access log. Many frameworks would log an error for every request, and
  * `http` is also the protocol of every server whose owner has named none.
  */
+import { formatHostPort } from '../../lib/net/address.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { withTimeout } from '../../lib/time/timeout.js';
 import type { CheckResult } from '../../model/health-check.js';
@@ -18,8 +19,6 @@ import { ProbeConnections, type Reaction } from './probe-connections.js';
 const HTTP_PROTOCOLS: ReadonlySet<string> = new Set(['http', 'https', 'ws', 'wss']);
 const GRPC_PROTOCOLS: ReadonlySet<string> = new Set(['grpc', 'grpcs']);
 
-/** The ping of RFC 9110. It has no Host header, which Redis would report as an attack. */
-const HTTP_PING = Buffer.from('OPTIONS * HTTP/1.0\r\nUser-Agent: rollcall-check\r\n\r\n');
 /** The connection preface, an empty SETTINGS frame and a PING frame. */
 const HTTP2_PING = Buffer.concat([
   Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'),
@@ -54,8 +53,9 @@ export async function probeResponse(
   const connections = new ProbeConnections(target, isGrpc ? ['h2'] : [], signal);
   const contact = (): Promise<Reaction> => {
     if (isPortEnough) return connections.open({ silenceMs: CLOSE_WAIT_MS });
-    if (!isFirst && !isGrpc) return contactHttpServer(connections);
-    return connections.open({ request: isGrpc ? HTTP2_PING : HTTP_PING, awaitsGreeting: isFirst });
+    if (!isFirst && !isGrpc) return contactHttpServer(connections, target);
+    const request = isGrpc ? HTTP2_PING : encodeHttpPing(target);
+    return connections.open({ request, awaitsGreeting: isFirst });
   };
   memory.server = 'known';
   try {
@@ -78,12 +78,24 @@ export async function probeResponse(
 }
 
 /** Some servers and forwarders ignore the end of a connection, so silence is put to a request. */
-async function contactHttpServer(connections: ProbeConnections): Promise<Reaction> {
+async function contactHttpServer(
+  connections: ProbeConnections,
+  target: DefaultTarget,
+): Promise<Reaction> {
   const empty = connections.open({});
   return (
     (await withTimeout(systemTime, CLOSE_WAIT_MS, empty)) ??
-    Promise.race([empty, connections.open({ request: HTTP_PING })])
+    Promise.race([empty, connections.open({ request: encodeHttpPing(target) })])
   );
+}
+
+/**
+ * Returns the ping of RFC 9110. Some handlers crash without a Host. No space follows its colon,
+ * because Redis reports the word `Host:` as an attack.
+ */
+function encodeHttpPing({ host, port }: DefaultTarget): Buffer {
+  const headers = `Host:${formatHostPort(host, port)}\r\nUser-Agent: rollcall-check`;
+  return Buffer.from(`OPTIONS * HTTP/1.0\r\n${headers}\r\n\r\n`);
 }
 
 /**

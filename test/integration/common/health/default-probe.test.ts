@@ -34,13 +34,14 @@ test.for([200, 404, 503])(
   'status %i passes, and the application gets one request',
   async (code) => {
     const requests: string[] = [];
-    const server = createHttpServer(({ method, url }, response) => {
-      requests.push(`${method} ${url}`);
+    const server = createHttpServer(({ method, url, headers }, response) => {
+      requests.push(`${method} ${url} ${headers.host}`);
       response.writeHead(code).end();
     });
     server.on('clientError', ({ message }) => requests.push(message));
-    await expectToPass(createRunner(await listen(server)));
-    expect(requests).toEqual(['OPTIONS *']);
+    const port = await listen(server);
+    await expectToPass(createRunner(port));
+    expect(requests).toEqual([`OPTIONS * 127.0.0.1:${port}`]);
   },
 );
 
@@ -91,7 +92,7 @@ const REACTIONS: Record<string, (socket: Socket) => void> = {
   'resets the connection': (socket) => socket.resetAndDestroy(),
 };
 
-test.for(Object.keys(REACTIONS))('a server that %s passes, and gets no Host', async (name) => {
+test.for(Object.keys(REACTIONS))('a server that %s passes, and sees no attack', async (name) => {
   const received: string[] = [];
   const server = createServer((socket) =>
     socket.on('data', (data) => {
@@ -100,7 +101,7 @@ test.for(Object.keys(REACTIONS))('a server that %s passes, and gets no Host', as
     }),
   );
   await expectToPass(createRunner(await listen(server)));
-  expect(received).toEqual([expect.not.stringMatching(/^(host:|post)/im)]);
+  expect(received).toEqual([expect.not.stringMatching(/^(host:|post)\s/im)]);
 });
 
 test('a server that reads and never responds passes after one timeout', async () => {
