@@ -34,6 +34,8 @@ export interface ShutdownParticipant {
   remove(): Promise<void>;
   /** Time that active requests get to finish. The longest of all participants applies. */
   readonly timeoutMs: number;
+  /** Requests are not aborted sooner than this after the shutdown has begun. Default: 0. */
+  readonly minTotalMs?: number;
 }
 
 /** Drains and closes one kind of server. */
@@ -94,6 +96,7 @@ export class GracefulShutdown {
   #finished: Promise<void> | undefined;
   #completed: Promise<void> | undefined;
   #timeoutMs = 0;
+  #earliestAbortAtMs = 0;
   #isDetached = false;
 
   constructor(
@@ -151,7 +154,8 @@ export class GracefulShutdown {
   async #complete(): Promise<void> {
     const shutdownPromise = this.#begin();
     await this.#stopped.promise;
-    const cancel = startTimer(this.#time, this.#timeoutMs, () => this.#drainer.forceClose());
+    const waitMs = Math.max(this.#timeoutMs, this.#earliestAbortAtMs - this.#time.nowMs());
+    const cancel = startTimer(this.#time, waitMs, () => this.#drainer.forceClose());
     const closePromise = this.drained.then(async () => {
       const closed = this.#drainer.closeApplication?.();
       if (closed !== undefined) await withTimeout(this.#time, this.#timeoutMs, closed);
@@ -168,6 +172,8 @@ export class GracefulShutdown {
   async #runShutdown(): Promise<void> {
     const participants = [...this.#participants];
     this.#timeoutMs = participants.reduce((max, { timeoutMs }) => Math.max(max, timeoutMs), 0);
+    const minTotalMs = participants.reduce((max, it) => Math.max(max, it.minTotalMs ?? 0), 0);
+    this.#earliestAbortAtMs = this.#time.nowMs() + minTotalMs;
     this.#drainer.begin();
     await Promise.allSettled(participants.map((participant) => participant.announceDraining()));
     await this.#drainer.acceptBacklog?.(DRAIN_WAIT_MS_MIN);

@@ -19,6 +19,11 @@ export const DRAIN_WRITE_MS_MAX = 3_000;
  * run before Docker kills the container after 10 s.
  */
 export const SHUTDOWN_TIMEOUT_MS_DEFAULT = 7_000;
+/**
+ * With that default, requests are not aborted sooner than this after the shutdown has begun. They
+ * thereby get the time that a slow cluster would have taken.
+ */
+export const SHUTDOWN_TOTAL_MS_MIN = 9_000;
 
 /**
  * The same for a port without `close`. Every shutdown waits this long, so it is well below the 10 s

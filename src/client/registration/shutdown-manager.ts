@@ -12,7 +12,11 @@ import { PortDrainer } from '../lifecycle/port-drainer.js';
 import { getGracefulShutdown } from '../lifecycle/server-drainer.js';
 import type { SignalSubscriber } from '../lifecycle/signals.js';
 import type * as api from '../types.js';
-import { PORT_WAIT_MS_DEFAULT, SHUTDOWN_TIMEOUT_MS_DEFAULT } from './limits.js';
+import {
+  PORT_WAIT_MS_DEFAULT,
+  SHUTDOWN_TIMEOUT_MS_DEFAULT,
+  SHUTDOWN_TOTAL_MS_MIN,
+} from './limits.js';
 import type { ServiceRegistration } from './registration.js';
 import type { ResolvedTarget } from './resolve-target.js';
 
@@ -194,6 +198,7 @@ export class ShutdownManager {
       remove: () => registration.close(),
       timeoutMs:
         timeoutMs ?? (canClose(binding) ? SHUTDOWN_TIMEOUT_MS_DEFAULT : PORT_WAIT_MS_DEFAULT),
+      minTotalMs: timeoutMs === undefined && canClose(binding) ? SHUTDOWN_TOTAL_MS_MIN : 0,
     });
   }
 }

@@ -226,9 +226,7 @@ test('a rolling restart without any setting cuts no request of 8 s from the SDK 
     });
     return { way, service, slots, deployments: await Promise.all(slots.map(start)) };
   };
-  // A server with the SDK aborts its requests after `shutdownTimeoutMs`, which is 7 s.
-  const ways = Object.entries(WAYS).filter(([way]) => way !== 'SDK');
-  const cells = await Promise.all(ways.map(deploy));
+  const cells = await Promise.all(Object.entries(WAYS).map(deploy));
   await reload();
   const checks = cells.map(async ({ way, service, slots, deployments }) => {
     await network.run(`wait ${service} --min 3 ${WAIT}`);
