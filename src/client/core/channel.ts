@@ -53,6 +53,11 @@ export interface UnaryCallOptions {
   /** See `StreamHandler.onTransfer`. */
   readonly onTransfer?: (ageMs: number) => void;
   readonly isWrite?: boolean;
+  /**
+   * If true, the call takes a second connection to the endpoint. TCP delivers in order, so on a
+   * lossy link even another HTTP/2 stream waits for seconds behind a large message.
+   */
+  readonly isExpedited?: boolean;
   readonly signal?: AbortSignal | undefined;
   /**
    * The expected cluster epoch. A member in another epoch rejects the call with WRONG_CLUSTER. If

@@ -338,14 +338,14 @@ export class Connection {
   }
 
   /**
-   * Returns the number of the heartbeat that is due, or 0. While a large message could delay it or
-   * its acknowledgement, a copy takes another HTTP/2 stream.
+   * Returns the number of the heartbeat that is due, or 0. While a large message of any stream could
+   * delay it or its acknowledgement, a copy takes another connection.
    */
   #takeTouch(nowMs: number): number {
     const { sessionManager } = this;
     const touch = sessionManager.takeTouch(nowMs, this.#outbox.inFlightCount > 0);
     const { secret, timeoutMs } = sessionManager;
-    if (touch > 0 && this.#outbox.hasTransferredWithin(timeoutMs, nowMs))
+    if (touch > 0 && this.#options.clientState.hasSlowTransferWithin(timeoutMs))
       void this.#stream.sendTouchSeparately({ secret, touch }, timeoutMs);
     return touch;
   }

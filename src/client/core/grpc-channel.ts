@@ -1,9 +1,10 @@
 /**
  * The gRPC implementation of `Channel`. Session streams and unary calls share one connection, so that
- * a probe tests the connection that the calls use.
+ * a probe tests the connection that the calls use. Only expedited calls take another.
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
 import type * as wire from '../../common/gen/index.js';
+import type { Cancel } from '../../common/lib/environment.js';
 import { realTimers, systemTime } from '../../common/lib/time/system-clock.js';
 import { type ClusterEpoch, parseEpochToken } from '../../common/model/cluster-epoch.js';
 import { RollcallError } from '../../common/model/errors.js';
@@ -33,7 +34,7 @@ import type {
 } from './channel.js';
 import type { SecurityProvider } from './channel-security.js';
 import { withOutcome } from './errors.js';
-import { GrpcConnection } from './grpc-connection.js';
+import { GrpcConnection, type GrpcConnectionOptions } from './grpc-connection.js';
 import { TokenGuard, tokenHeaders } from './token.js';
 
 /** How long to wait for the member to confirm a stream close before cancelling the call. */
@@ -55,7 +56,7 @@ export function createGrpcChannelFactory(
       ...tokenHeaders(token.getTokenFor(endpoint)),
     });
     const options = { endpoint, tls: security(endpoint), pingIntervalMs: PING_INTERVAL_MS };
-    return new GrpcChannel(endpoint, new GrpcConnection(options), createHeaders);
+    return new GrpcChannel(options, createHeaders);
   };
 }
 
@@ -67,17 +68,22 @@ type HeaderFactory = (epoch: string) => OutgoingHttpHeaders;
 
 class GrpcChannel implements Channel {
   readonly endpoint: string;
+  readonly #options: GrpcConnectionOptions;
   readonly #connection: GrpcConnection;
   readonly #createHeaders: HeaderFactory;
   readonly #streams = new Set<ChannelStream>();
   readonly #epochTracker = new EpochTracker();
   /** The streams and failed unary calls that have a write which the member may not have read. */
   readonly #unanswered = new Set<object>();
+  /** The second connection, which exists only while expedited calls succeed on it. */
+  #expedited: GrpcChannel | undefined;
+  #cancelExpeditedClose: Cancel | undefined;
   #isClosed = false;
 
-  constructor(endpoint: string, connection: GrpcConnection, createHeaders: HeaderFactory) {
-    this.endpoint = endpoint;
-    this.#connection = connection;
+  constructor(options: GrpcConnectionOptions, createHeaders: HeaderFactory) {
+    this.endpoint = options.endpoint;
+    this.#options = options;
+    this.#connection = new GrpcConnection(options);
     this.#createHeaders = createHeaders;
   }
 
@@ -150,8 +156,10 @@ class GrpcChannel implements Channel {
   callUnary<Request, Response>(
     method: Method<Request, Response>,
     request: Outgoing<Request>,
-    { timeoutMs, signal, isWrite, onTransfer, clusterEpoch = '' }: UnaryCallOptions,
+    options: UnaryCallOptions,
   ): Promise<Response> {
+    const { timeoutMs, signal, isWrite, isExpedited, onTransfer, clusterEpoch = '' } = options;
+    if (isExpedited && !this.#isClosed) return this.#callExpedited(method, request, options);
     return new Promise((resolve, reject) => {
       const headers = this.#createHeaders(clusterEpoch);
       headers['grpc-timeout'] = formatTimeout(timeoutMs);
@@ -183,6 +191,31 @@ class GrpcChannel implements Channel {
     });
   }
 
+  /** After a failure the next call dials again, which a load balancer may send to another member. */
+  async #callExpedited<Request, Response>(
+    method: Method<Request, Response>,
+    request: Outgoing<Request>,
+    options: UnaryCallOptions,
+  ): Promise<Response> {
+    const channel = this.#expedited ?? new GrpcChannel(this.#options, this.#createHeaders);
+    channel.unref();
+    this.#expedited = channel;
+    this.#cancelExpeditedClose?.();
+    this.#cancelExpeditedClose = systemTime.after(options.timeoutMs, () => this.#closeExpedited());
+    try {
+      return await channel.callUnary(method, request, { ...options, isExpedited: false });
+    } catch (error) {
+      if (this.#expedited === channel) this.#closeExpedited();
+      throw error;
+    }
+  }
+
+  #closeExpedited(): void {
+    this.#cancelExpeditedClose?.();
+    this.#expedited?.close();
+    this.#expedited = undefined;
+  }
+
   #onUnaryFailed(status: CallStatus, isWrite: boolean): RollcallError {
     const { endpoint } = this;
     if (!this.isConnected && status.connectError === undefined)
@@ -201,6 +234,7 @@ class GrpcChannel implements Channel {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#closeExpedited();
     for (const stream of [...this.#streams]) stream.close();
     if (this.#unanswered.size > 0) this.#connection.reset();
     this.#connection.close();

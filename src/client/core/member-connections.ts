@@ -15,7 +15,7 @@ import type { MemberInfo, StatusResponse } from '../../common/gen/index.js';
 import { type Backoff, backoffDelayMs, equalJitterDelayMs } from '../../common/lib/backoff.js';
 import type { Random, Time } from '../../common/lib/environment.js';
 import { messageWithoutCode, type RollcallError } from '../../common/model/errors.js';
-import { QUIET_MS_MAX } from '../../common/model/stream-liveness.js';
+import { QUIET_MS_MAX, SLOW_TRANSFER_MS } from '../../common/model/stream-liveness.js';
 import { services } from '../../common/rpc/service-definitions.js';
 import { OUTAGE_WARNING_MS } from '../limits.js';
 import type { ClientDescription, ClientLogger, ClientState } from '../types.js';
@@ -61,6 +61,8 @@ interface MemberLink {
   lastResponseAtMs?: number;
   /** Until this time, a transfer on the connection explains any silence of the member. */
   busyUntilMs: number;
+  /** When a slow transfer of any stream or call on the connection last made progress. */
+  slowTransferAtMs?: number;
   isConnected: boolean;
   /**
    * The authentication error that the member returned before closing the connection. It is reported
@@ -251,6 +253,13 @@ export class MemberConnections {
     const pauseMs = SILENCE_MS_MAX + Math.min(ageMs, QUIET_MS_MAX);
     link.lastResponseAtMs = nowMs;
     link.busyUntilMs = Math.max(link.busyUntilMs, nowMs + pauseMs);
+    if (ageMs >= SLOW_TRANSFER_MS) link.slowTransferAtMs = nowMs;
+  }
+
+  /** Returns whether the active connection has carried a slow transfer in the last `periodMs`. */
+  hasSlowTransferWithin(periodMs: number): boolean {
+    const atMs = this.#active?.slowTransferAtMs;
+    return atMs !== undefined && this.#options.time.nowMs() - atMs < periodMs;
   }
 
   /** Returns whether a large message explains why responses on the channel are late. */

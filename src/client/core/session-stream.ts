@@ -169,7 +169,7 @@ export class SessionStream {
   }
 
   /**
-   * Sends a heartbeat in a call of its own, which no message on the stream can delay. A proxy may
+   * Sends a heartbeat on a connection of its own, where no large message can delay it. A proxy may
    * send it to other members first. Any other failure is ignored, as from a member that lacks the RPC.
    */
   async sendTouchSeparately(
@@ -180,7 +180,7 @@ export class SessionStream {
     if (openStream === undefined) return;
     for (let i = 0; i < LOAD_BALANCER_ATTEMPTS; i++) {
       const error = await openStream.channel
-        .callUnary(services.Sessions.Touch, request, { timeoutMs })
+        .callUnary(services.Sessions.Touch, request, { timeoutMs, isExpedited: true })
         .then(
           () => undefined,
           (reason: RollcallError) => reason,

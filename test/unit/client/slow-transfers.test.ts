@@ -95,6 +95,17 @@ test.for([
   },
 );
 
+test("a session's touches are expedited while another call has the large message", async () => {
+  const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
+  const { connection, links, member, transfer } = await setUpLink({ session });
+  Object.assign(member, { isHung: false, hasNoLeader: true });
+  member.unaryHandlers.set(services.Sessions.Touch.path, (_, { isExpedited }) =>
+    isExpedited ? {} : new Promise(() => {}),
+  );
+  await transfer(30_000, (ageMs) => links.recordTransfer(links.getActiveChannel(), ageMs));
+  expect(connection.sessionManager.state.value).toBe('CONNECTED');
+});
+
 test('a separate touch that a proxy has sent to another member is sent again', async () => {
   const session = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
   const { connection, member, transfer } = await setUpLink({ session });
