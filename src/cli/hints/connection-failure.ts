@@ -94,7 +94,11 @@ export function probeConnection(address: HostPort): Promise<string | undefined> 
     const timeoutMessage =
       'connection timed out: the machine is down or overloaded, or a firewall drops the packets';
     socket.setTimeout(CONNECT_MS_MAX, () => settle(timeoutMessage));
-    socket.once('connect', () => settle(undefined));
+    // Closing with an unread greeting would reset the connection, which ends some servers.
+    socket.once('connect', () => {
+      socket.end().resume().unref();
+      resolve(undefined);
+    });
     socket.once('error', ({ code = '', message }: NodeJS.ErrnoException) =>
       settle(CONNECT_ERROR_MESSAGES[code] ?? message),
     );

@@ -3,7 +3,7 @@
  * check of its own. It gives the server the rule of the SDK's session: silence for a whole timeout
  * makes it a suspect. `probes/response-probe.ts` runs it.
  */
-import type { Probe, ProbeTarget } from '../model/health-check.js';
+import type { CheckResult, Probe, ProbeTarget } from '../model/health-check.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import { DEFAULT_PROBE_INTERVAL_MS } from './limits.js';
 import type { InstanceEndpoint } from './probe-target.js';
@@ -19,13 +19,9 @@ export interface DefaultProbe extends Probe {
   readonly target: DefaultTarget;
 }
 
-/** What the runs of one default probe have learned about the server. */
+/** Keeps the state of one default probe between its runs. Only `createDefaultProbe` uses it. */
 export interface ProbeMemory {
-  /**
-   * Undefined until the port has kept a connection open, and again once it has refused one.
-   * `counts-connections` is a server that blocks clients which connect without logging in.
-   */
-  server?: 'known' | 'counts-connections' | undefined;
+  probe?: { readonly target: DefaultTarget; run(signal: AbortSignal): Promise<CheckResult> };
 }
 
 /** Returns undefined for UDP, which has no request that is safe to send to every server. */

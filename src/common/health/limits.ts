@@ -28,5 +28,7 @@ export const CHECK_STARTING_INTERVAL_MS = 500;
 export const DEFAULT_PROBE_INTERVAL_MS = 3_000;
 /** How long the default probe lets a new server speak first, or close the connection. */
 export const GREETING_WAIT_MS = 100;
-/** How long the default probe waits for a server to close a connection, before it tries more. */
+/** A server that closes the default probe's empty connection this soon has reacted to its end. */
 export const CLOSE_WAIT_MS = 1_000;
+/** How long a connection of the default probe stays open after its run, for a busy server to finish. */
+export const LINGER_MS = 30_000;

@@ -104,7 +104,7 @@ function startServer(name: string, port: number): Program {
   return server;
 }
 
-test('real servers are UP while they respond, and log no probe after the first', async (context) => {
+test('real servers are UP while they respond, and do not log their probes', async (context) => {
   skipIfMissing(context, missing);
   await using cluster = await startTestCluster({ members: 1 });
   const ports = await freePorts(NAMES.length);

@@ -5,8 +5,7 @@ import { startTestCluster } from '../../support/clusters/in-process.js';
 import { until } from '../../support/fault-injection/drill.js';
 import { Processes } from '../../support/system/processes.js';
 
-const SERVER_SCRIPT = `require('node:http').createServer(({ url }, response) =>
-  url === '*' ? response.end() :
+const SERVER_SCRIPT = `require('node:http').createServer(({ url }) =>
   url === '/kill' ? process.kill(process.pid, 'SIGKILL') : process.exit(Number(url.slice(1)))
 ).listen(Number(process.env.PORT), '127.0.0.1')`;
 

@@ -12,7 +12,7 @@ import type { DefaultTarget, ProbeMemory } from '../default-probe.js';
 import { probeGrpc } from './grpc-probe.js';
 import { probeHttp } from './http-probe.js';
 import { createResult, type ProbeContext, UNRESTRICTED } from './probe-policy.js';
-import { probeResponse } from './response-probe.js';
+import { ResponseProbe } from './response-probe.js';
 
 /** Errors that mean no response at all, not even a refusal, so that the network may be at fault. */
 const NO_RESPONSE_MESSAGES: Readonly<Record<string, string>> = {
@@ -43,7 +43,11 @@ export function createProbe(target: ProbeTarget, policy = UNRESTRICTED): Check {
 
 /** All runs for one server share `memory`. */
 export function createDefaultProbe(target: DefaultTarget, memory: ProbeMemory): Check {
-  return withFailureResults((signal) => probeResponse(target, memory, signal));
+  // The address of the agent's host can change.
+  const probe =
+    memory.probe?.target.host === target.host ? memory.probe : new ResponseProbe(target);
+  memory.probe = probe;
+  return withFailureResults((signal) => probe.run(signal));
 }
 
 /** Turns the errors of connections into critical results. */

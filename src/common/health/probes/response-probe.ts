@@ -3,18 +3,18 @@
  * The kernel accepts connections for a process that is frozen or still loading, so an open port is
  * enough only for protocols that Rollcall does not know.
  *
- * An HTTP server gets one request when it starts. Later connections are empty: the probe ends its
- * side, and waits until the server closes the other. That needs the server's process, but reaches
- * no application and no access log. Many frameworks would log an error for every request, and
- * `http` is also the protocol of every server whose owner has named none.
+ * For HTTP the connection is empty: the probe ends its side, and waits until the server closes the
+ * other. That needs the server's process, but reaches no handler and no access log. No request is
+ * safe: many handlers ignore the method or throw on `OPTIONS *`, and `http` is also the protocol of
+ * every server whose owner has named none.
  */
-import { formatHostPort } from '../../lib/net/address.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { withTimeout } from '../../lib/time/timeout.js';
 import type { CheckResult } from '../../model/health-check.js';
-import type { DefaultTarget, ProbeMemory } from '../default-probe.js';
+import { abandonOnAbort } from '../check-loop.js';
+import type { DefaultTarget } from '../default-probe.js';
 import { CLOSE_WAIT_MS } from '../limits.js';
-import { ProbeConnections, type Reaction } from './probe-connections.js';
+import { type ConnectionOptions, ProbeConnection, type Reaction } from './probe-connection.js';
 
 const HTTP_PROTOCOLS: ReadonlySet<string> = new Set(['http', 'https', 'ws', 'wss']);
 const GRPC_PROTOCOLS: ReadonlySet<string> = new Set(['grpc', 'grpcs']);
@@ -26,6 +26,8 @@ const HTTP2_PING = Buffer.concat([
   Buffer.from('000008060000000000', 'hex'),
   Buffer.from('rollcall'),
 ]);
+/** An HTTP server's parser rejects it, so it reaches no handler. */
+const INVALID_REQUEST = Buffer.from('rollcall-check\r\n\r\n');
 
 const RESPONDED: CheckResult = { status: 'passing', output: 'the server responds' };
 const CONNECTED: CheckResult = { status: 'passing', output: 'connected' };
@@ -40,62 +42,85 @@ const TURNED_AWAY: CheckResult = {
   connectFailed: true,
 };
 
-/** Rejects with the error of the connection attempt, or when `signal` aborts. */
-export async function probeResponse(
-  target: DefaultTarget,
-  memory: ProbeMemory,
-  signal: AbortSignal,
-): Promise<CheckResult> {
-  if (memory.server === 'counts-connections') return NOT_REPEATED;
-  const isGrpc = GRPC_PROTOCOLS.has(target.protocol);
-  const isPortEnough = !isGrpc && !HTTP_PROTOCOLS.has(target.protocol);
-  const isFirst = memory.server === undefined;
-  const connections = new ProbeConnections(target, isGrpc ? ['h2'] : [], signal);
-  const contact = (): Promise<Reaction> => {
-    if (isPortEnough) return connections.open({ silenceMs: CLOSE_WAIT_MS });
-    if (!isFirst && !isGrpc) return contactHttpServer(connections, target);
-    const request = isGrpc ? HTTP2_PING : encodeHttpPing(target);
-    return connections.open({ request, awaitsGreeting: isFirst });
-  };
-  memory.server = 'known';
-  try {
-    let reaction = await contact();
-    // The kernel also resets the waiting connections of a process that exits.
-    if (reaction === 'reset' && !isPortEnough) reaction = await connections.open({});
-    if (reaction === 'turned-away') {
-      memory.server = undefined;
-      return TURNED_AWAY;
-    }
-    if (!countsConnections(reaction)) return isPortEnough ? CONNECTED : RESPONDED;
-    memory.server = 'counts-connections';
-    return NOT_REPEATED;
-  } catch (error) {
-    if (!signal.aborted) memory.server = undefined;
-    throw error;
-  } finally {
-    connections.close();
-  }
-}
-
-/** Some servers and forwarders ignore the end of a connection, so silence is put to a request. */
-async function contactHttpServer(
-  connections: ProbeConnections,
-  target: DefaultTarget,
-): Promise<Reaction> {
-  const empty = connections.open({});
-  return (
-    (await withTimeout(systemTime, CLOSE_WAIT_MS, empty)) ??
-    Promise.race([empty, connections.open({ request: encodeHttpPing(target) })])
-  );
-}
-
 /**
- * Returns the ping of RFC 9110. Some handlers crash without a Host. No space follows its colon,
- * because Redis reports the word `Host:` as an attack.
+ * What the runs have learned about the server behind the port.
+ *
+ * - `new`: nothing. Its first connection waits for a greeting.
+ * - `reached`: the port has accepted a connection.
+ * - `reacts`: it has promptly reacted to an empty connection, so it never needs a request.
+ * - `ignores-end`: it has kept one open for a whole run. It is loading, or reacts only to bytes.
+ * - `counts-connections`: it blocks clients that connect without logging in.
  */
-function encodeHttpPing({ host, port }: DefaultTarget): Buffer {
-  const headers = `Host:${formatHostPort(host, port)}\r\nUser-Agent: rollcall-check`;
-  return Buffer.from(`OPTIONS * HTTP/1.0\r\n${headers}\r\n\r\n`);
+type ServerKind = 'new' | 'reached' | 'reacts' | 'ignores-end' | 'counts-connections';
+
+/** The runs of the default probe for one address and port. */
+export class ResponseProbe {
+  readonly target: DefaultTarget;
+  #server: ServerKind = 'new';
+  /** The latest connection of each kind. Another is opened only when that has had a reaction. */
+  readonly #connections = new Map<'main' | 'request', ProbeConnection>();
+
+  constructor(target: DefaultTarget) {
+    this.target = target;
+  }
+
+  /** Rejects with the error of the connection attempt, or when `signal` aborts. */
+  async run(signal: AbortSignal): Promise<CheckResult> {
+    if (this.#server === 'counts-connections') return NOT_REPEATED;
+    try {
+      const contact = () => abandonOnAbort(() => this.#contact(signal), signal);
+      let reaction = await contact();
+      // The kernel also resets the waiting connections of a process that exits.
+      if (reaction === 'reset') reaction = await contact();
+      if (reaction === 'accepted') return CONNECTED;
+      if (reaction !== 'turned-away') return countsConnections(reaction) ? NOT_REPEATED : RESPONDED;
+      this.#server = 'new';
+      return TURNED_AWAY;
+    } catch (error) {
+      if (!signal.aborted) this.#server = 'new';
+      throw error;
+    } finally {
+      for (const connection of this.#connections.values()) connection.release();
+    }
+  }
+
+  #contact(signal: AbortSignal): Promise<Reaction | 'accepted'> {
+    const { protocol } = this.target;
+    const awaitsGreeting = this.#server === 'new';
+    if (awaitsGreeting) this.#server = 'reached';
+    if (HTTP_PROTOCOLS.has(protocol)) return this.#contactHttpServer(awaitsGreeting, signal);
+    if (GRPC_PROTOCOLS.has(protocol))
+      return this.#open('main', { request: HTTP2_PING, awaitsGreeting, alpnProtocols: ['h2'] })
+        .reaction;
+    const { accepted, reaction } = this.#open('main', {});
+    return Promise.race([accepted, reaction]);
+  }
+
+  /** Some servers and forwarders ignore the end of a connection. Only those are sent any bytes. */
+  async #contactHttpServer(awaitsGreeting: boolean, signal: AbortSignal): Promise<Reaction> {
+    const isOverdue = this.#connections.get('main')?.isPending === true;
+    const { reaction } = this.#open('main', { awaitsGreeting });
+    if (this.#server === 'reacts') return reaction;
+    if (isOverdue) this.#server = 'ignores-end';
+    else {
+      const prompt = await withTimeout(systemTime, CLOSE_WAIT_MS, reaction);
+      if (prompt !== undefined && !countsConnections(prompt)) this.#server = 'reacts';
+    }
+    if (this.#server !== 'ignores-end' || signal.aborted) return reaction;
+    return Promise.race([reaction, this.#open('request', { request: INVALID_REQUEST }).reaction]);
+  }
+
+  #open(kind: 'main' | 'request', options: ConnectionOptions): ProbeConnection {
+    const previous = this.#connections.get(kind);
+    if (previous?.isPending) return previous.retain();
+    const connection = new ProbeConnection(this.target, options);
+    this.#connections.set(kind, connection);
+    const onReaction = (reaction: Reaction): void => {
+      if (countsConnections(reaction)) this.#server = 'counts-connections';
+    };
+    connection.reaction.then(onReaction, () => {});
+    return connection;
+  }
 }
 
 /**

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttp2Server, createSecureServer } from 'node:http2';
 import { createServer as createHttpsServer } from 'node:https';
-import { createServer, type Socket } from 'node:net';
+import { connect, createServer, type Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { runCheck } from '../../../../src/common/health/check-loop.js';
-import { type ProbeMemory, toDefaultProbe } from '../../../../src/common/health/default-probe.js';
+import { toDefaultProbe } from '../../../../src/common/health/default-probe.js';
 import { createDefaultProbe } from '../../../../src/common/health/probes/probe.js';
 import { findClosedPort, listen, startGrpcServer } from '../../../support/cli/check/servers.js';
 import { createAuthority } from '../../../support/security/certificates.js';
@@ -17,9 +17,9 @@ const REFUSED = { status: 'critical', connectFailed: true };
 const SHORT_MS = 200;
 
 /** Returns a function that runs the probe of one server. */
-function createRunner(port: number, protocol = 'http', memory: ProbeMemory = {}) {
+function createRunner(port: number, protocol = 'http') {
   const { target } = toDefaultProbe({ address: '127.0.0.1', port, protocol })!;
-  const check = createDefaultProbe(target, memory);
+  const check = createDefaultProbe(target, {});
   return (timeoutMs = 60_000) => runCheck(check, timeoutMs, new AbortController().signal);
 }
 
@@ -30,54 +30,96 @@ async function expectToPass(run: ReturnType<typeof createRunner>): Promise<void>
 /** Like the kernel for a frozen process, it accepts connections and reads nothing. */
 const startFrozenServer = () => listen(createServer({ pauseOnConnect: true }));
 
-test.for([200, 404, 503])(
-  'status %i passes, and the application gets one request',
-  async (code) => {
-    const requests: string[] = [];
-    const server = createHttpServer(({ method, url, headers }, response) => {
-      requests.push(`${method} ${url} ${headers.host}`);
-      response.writeHead(code).end();
-    });
-    server.on('clientError', ({ message }) => requests.push(message));
-    const port = await listen(server);
-    await expectToPass(createRunner(port));
-    expect(requests).toEqual([`OPTIONS * 127.0.0.1:${port}`]);
-  },
-);
+test('an HTTP server passes, and sees no request and no error', async () => {
+  const events: string[] = [];
+  const server = createHttpServer(({ url }) => events.push(`request ${url}`));
+  server.on('clientError', ({ message }) => events.push(message));
+  await expectToPass(createRunner(await listen(server)));
+  expect(events).toEqual([]);
+});
 
 test.for(['http', 'https', 'grpc', 'grpcs'])('a frozen %s server times out', async (protocol) => {
   const run = createRunner(await startFrozenServer(), protocol);
   expect([await run(SHORT_MS), await run(SHORT_MS / 4)]).toMatchObject([TIMED_OUT, TIMED_OUT]);
 });
 
-test('a server that holds requests while it loads passes with its first response', async () => {
-  const server = createHttpServer();
-  const result = createRunner(await listen(server))();
-  const [, response] = await once(server, 'request');
+/** A server that handles no connection while `isBusy`, and records what it then sees. */
+async function startBusyServer(onEnd = (socket: Socket) => void socket.end()) {
+  const events: string[] = [];
+  const waiting: Socket[] = [];
+  const handle = (socket: Socket) =>
+    socket
+      .on('data', (data) => events.push(`data ${data}`))
+      .on('error', ({ message }) => events.push(message))
+      .on('end', () => onEnd(socket))
+      .resume();
+  const state = { isBusy: false };
+  const server = createServer({ pauseOnConnect: true, allowHalfOpen: true }, (socket) =>
+    state.isBusy ? waiting.push(socket) : handle(socket),
+  );
+  const resume = () => {
+    state.isBusy = false;
+    for (const socket of waiting.splice(0)) handle(socket);
+  };
+  return { port: await listen(server), state, events, waiting, resume };
+}
+
+test('a server that has opened its port passes once it handles connections', async () => {
+  const { port, state, events, waiting, resume } = await startBusyServer();
+  state.isBusy = true;
+  const result = createRunner(port)();
+  await expect.poll(() => waiting.length).toBe(1);
   expect(await Promise.race([result, 'pending'])).toBe('pending');
-  response.end();
+  resume();
   expect(await result).toMatchObject(PASSING);
+  expect(events).toEqual([]);
 });
 
-test('a closed port fails at once, and its next server gets a request again', async () => {
+test.for([
+  ['http', TIMED_OUT],
+  ['tcp', PASSING],
+] as const)(
+  'a busy %s server gets one connection, no bytes and no reset',
+  async ([name, result]) => {
+    const closed: Promise<unknown>[] = [];
+    const { port, state, events, waiting, resume } = await startBusyServer((socket) => {
+      closed.push(once(socket, 'close'));
+      socket.write('late', () => socket.end('reply'));
+    });
+    const run = createRunner(port, name);
+    expect(await run()).toMatchObject(PASSING);
+    await expect.poll(() => closed.length).toBe(1);
+    await closed[0];
+    await new Promise((resolve) => setTimeout(resolve, SHORT_MS));
+    state.isBusy = true;
+    for (let i = 0; i < 3; i++) expect(await run(SHORT_MS)).toMatchObject(result);
+    await expect.poll(() => waiting.length).toBe(1);
+    resume();
+    await expect.poll(() => closed.length).toBe(2);
+    await closed[1];
+    await expectToPass(run);
+    expect(events).toEqual([]);
+  },
+);
+
+test('a closed port fails at once, and passes with its next server', async () => {
   const port = await findClosedPort();
-  const run = createRunner(port, 'http', { server: 'known' });
+  const run = createRunner(port);
   expect(await run()).toMatchObject({ ...REFUSED, output: 'connection refused' });
-  let requests = 0;
-  await listen(
-    createHttpServer((_, response) => response.end(`${++requests}`)),
-    port,
-  );
+  await listen(createHttpServer(), port);
   await expectToPass(run);
-  expect(requests).toBe(1);
 });
 
 test('a process that exits with the connection in its queue has not responded', async () => {
-  const server = createServer({ pauseOnConnect: true }, (socket) => {
+  let isExiting = false;
+  const server = createServer((socket) => {
+    if (!isExiting) return void socket.resume();
     server.close();
     socket.resetAndDestroy();
   });
-  const run = createRunner(await listen(server), 'http', { server: 'known' });
+  const run = createRunner(await listen(server));
+  expect(await run()).toMatchObject(PASSING);
+  isExiting = true;
   expect(await run()).toMatchObject(REFUSED);
 });
 
@@ -87,38 +129,46 @@ test('a forwarder without a server behind it fails every time', async () => {
 });
 
 const REACTIONS: Record<string, (socket: Socket) => void> = {
-  'responds with an error, like Redis': (socket) => socket.write('-ERR unknown command\r\n'),
-  'closes the connection, like PostgreSQL': (socket) => socket.end(),
-  'resets the connection': (socket) => socket.resetAndDestroy(),
+  'responds with an error': (socket) => socket.write('-ERR unknown command\r\n'),
+  'closes the connection, like Redis and PostgreSQL': (socket) => socket.end(),
 };
 
-test.for(Object.keys(REACTIONS))('a server that %s passes, and sees no attack', async (name) => {
-  const received: string[] = [];
-  const server = createServer((socket) =>
-    socket.on('data', (data) => {
-      received.push(String(data));
-      REACTIONS[name]!(socket);
-    }),
-  );
-  await expectToPass(createRunner(await listen(server)));
-  expect(received).toEqual([expect.not.stringMatching(/^(host:|post)\s/im)]);
+test.for(Object.keys(REACTIONS))('a server that %s passes, and gets no bytes', async (name) => {
+  const { port, events } = await startBusyServer(REACTIONS[name]);
+  await expectToPass(createRunner(port));
+  expect(events).toEqual([]);
 });
 
-test('a server that reads and never responds passes after one timeout', async () => {
-  const run = createRunner(await listen(createServer((socket) => socket.resume())));
-  expect(await run(SHORT_MS)).toMatchObject(TIMED_OUT);
+test('a server that resets every connection after its end passes', async () => {
+  const { port } = await startBusyServer((socket) => socket.resetAndDestroy());
+  await expectToPass(createRunner(port));
+});
+
+test('behind a forwarder that ignores the end of a connection, a server passes after one timeout, and no handler runs', async () => {
+  const seen = { requests: 0, empty: 0 };
+  const port = await listen(createHttpServer(() => seen.requests++));
+  const forwarder = createServer({ allowHalfOpen: true }, (socket) => {
+    socket.on('end', () => socket.bytesRead === 0 && seen.empty++);
+    socket.once('data', (data) => {
+      const upstream = connect(port, '127.0.0.1');
+      upstream.pipe(socket);
+      upstream.write(data);
+    });
+  });
+  const run = createRunner(await listen(forwarder));
+  expect(await run(2 * SHORT_MS)).toMatchObject(TIMED_OUT);
   await expectToPass(run);
+  await expect.poll(() => seen).toEqual({ requests: 0, empty: 1 });
 });
 
-test('a server that ignores the end of a connection passes by a request, and keeps no socket', async () => {
-  const server = createServer({ allowHalfOpen: true }, (socket) =>
-    socket.on('data', () => socket.end('HTTP/1.0 200 OK\r\n\r\n')),
-  );
-  const run = createRunner(await listen(server), 'http', { server: 'known' });
-  const first = once(server, 'connection');
-  expect(await run()).toMatchObject(PASSING);
-  const [socket] = await first;
-  expect(await new Promise((resolve) => socket.write('late', resolve))).toBeInstanceOf(Error);
+test('a server that loads for longer than the timeout gets one invalid request', async () => {
+  const { port, state, events, resume } = await startBusyServer();
+  const run = createRunner(port);
+  state.isBusy = true;
+  for (let i = 0; i < 3; i++) expect(await run(SHORT_MS)).toMatchObject(TIMED_OUT);
+  resume();
+  await expectToPass(run);
+  expect(events).toEqual(['data rollcall-check\r\n\r\n']);
 });
 
 test.for([
@@ -150,7 +200,10 @@ test('an HTTP/2 server gets a ping, and no stream or error', async () => {
   const server = createHttp2Server().on('stream', () => events.push('stream'));
   server.on('sessionError', ({ message }) => events.push(message));
   server.on('session', (session) => session.on('ping', () => events.push('ping')));
-  await createRunner(await listen(server), 'grpc', { server: 'known' })();
+  const run = createRunner(await listen(server), 'grpc');
+  // The first run ends with the server's SETTINGS frame, as after a greeting.
+  await run();
+  await run();
   await expect.poll(() => events).toEqual(['ping']);
 });
 
