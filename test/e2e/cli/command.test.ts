@@ -71,8 +71,19 @@ describe('a wrapped command', () => {
     expect((await registrar.ended).code).toBe(3);
     await waitForLine(watch, 'DRAINING');
     await waitForLine(watch, 'closed');
-    const types = watch.lines.map((line) => line.split(/ +/)[1]);
-    expect(types).toEqual(['list', 'join', 'change', 'change', 'leave']);
+    const events = watch.lines.map((line) => [
+      line.split(/ +/)[1],
+      ...(line.match(/[A-Z]+/) ?? []),
+    ]);
+    // The first change adds the check of the default probe.
+    expect(events.map((event) => event.join(' '))).toEqual([
+      'list',
+      'join STARTING',
+      'change STARTING',
+      'change UP',
+      'change DRAINING',
+      'leave',
+    ]);
   });
 
   it('a child process started by `rollcall register` exits when `rollcall register` is killed', async () => {

@@ -259,9 +259,8 @@ const INITIAL_RESPONSE_MS = 1_000;
 
 /**
  * Runs COMMAND regardless of cluster availability, and registers it as soon as the cluster
- * responds. The instance is STARTING, UP or DOWN as
- * `reportHealth` decides, DRAINING before a termination signal is forwarded, and deregistered
- * when it exits.
+ * responds. The instance is STARTING, UP or DOWN as `reportHealth` decides, DRAINING before a
+ * termination signal is forwarded, and deregistered when it exits.
  * Invariant: COMMAND never outlives this process. Rejects if the cluster rejects the initial
  * registration.
  */
