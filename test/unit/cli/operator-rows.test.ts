@@ -44,7 +44,7 @@ it.each([
     'departure',
     withIsoTime(departure()),
     'service id revision time reason address port sequence createRevision incarnation session ' +
-      'sessionTimeoutMs graceMs member actor actorReason',
+      'sessionTimeoutMs graceMs member actor actorReason host',
   ],
   ['override', toOverrideJson(override()), 'service id action actor reason untilTime revision'],
   [
