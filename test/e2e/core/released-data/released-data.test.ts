@@ -44,7 +44,12 @@ describe.each(FIXTURES)('cluster version $version', ({ version, commit }) => {
     // These records lack the services that `write-fixture.ts` gives each link.
     if (version < 14)
       for (const link of json.cluster.namespaces[''].links) link.imports = [{ service: 'remote' }];
-    return version === 12 ? renameVersion12(json) : json;
+    const record = version === 12 ? renameVersion12(json) : json;
+    // Departures have a host from version 15 on.
+    for (const { services } of Object.values(record.cluster.namespaces))
+      for (const { departures = [] } of Object.values(services))
+        for (const departure of departures) departure.host = '';
+    return record;
   }
 
   function extract(name: string, cwd: string): string {
