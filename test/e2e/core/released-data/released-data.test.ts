@@ -45,7 +45,7 @@ describe.each(FIXTURES)('cluster version $version', ({ version, commit }) => {
     if (version < 14)
       for (const link of json.cluster.namespaces[''].links) link.imports = [{ service: 'remote' }];
     const record = version === 12 ? renameVersion12(json) : json;
-    // Departures have a host from version 15 on.
+    // These builds report no host for a departure, and the departed instances had none.
     for (const { services } of Object.values(record.cluster.namespaces))
       for (const { departures = [] } of Object.values(services))
         for (const departure of departures) departure.host = '';
