@@ -1,8 +1,8 @@
 /**
  * Reports the requests that this client has in flight on instances that it no longer picks, so that
  * a drain can wait for them. Each report replaces the previous one. Members keep reports only in
- * memory and let them expire, so one is repeated periodically and on every new stream. Invariant: a
- * client without such requests sends nothing, and has no timer.
+ * memory and let them expire, so the latest is resent periodically and on every new stream.
+ * Invariant: a client without such requests sends nothing, and has no timer.
  */
 
 import type { Time } from '../../common/lib/environment.js';
@@ -14,7 +14,7 @@ import {
 } from '../../common/model/limits.js';
 import { DeadlineTimer } from '../core/timers.js';
 
-/** Calls have no hook for this reporter, so it polls their counters while some are active. */
+/** How often the requests are counted while some remain. Polling adds no cost to each call. */
 const POLL_INTERVAL_MS = 250;
 const RENEWAL_INTERVAL_MS = ACTIVE_REPORT_TTL_MS / 5;
 const NO_ROWS = JSON.stringify([]);

@@ -52,7 +52,7 @@ export interface Lag {
   readonly ttlMs: number;
   /** Describes the reader to an operator. */
   readonly reader: string;
-  /** True if the reader is known to call from its last list, so that its whole lag counts. */
+  /** True if the reader always caches the list of instances, so a drain waits for its whole lag. */
   readonly isCaching?: boolean;
 }
 

@@ -113,7 +113,7 @@ export class SavedLags {
   }
 }
 
-/** Omits the readers' names, so that readers with equal lags do not cause a write each. */
+/** Returns a key that changes when the file must be rewritten. A reader's name is no reason. */
 function summarize(lags: readonly SavedLag[]): string {
   return lags
     .map(({ root, service, scope, lagMs, isCaching }) =>
