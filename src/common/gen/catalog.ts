@@ -164,6 +164,12 @@ export type Catalog = {
    */
   readonly ReportCheck: Method<ReportCheckRequest, ReportCheckResponse>;
   /**
+   * Deregisters an instance that the caller registered with RegisterStream, and ends that stream with
+   * DEREGISTERED. Unlike a cancellation, it has a response, so a process can wait for it before it
+   * exits. Like SetState, it must use the same channel.
+   */
+  readonly CloseRegistration: Method<CloseRegistrationRequest, CloseRegistrationResponse>;
+  /**
    * Creates or renews a TTL registration, for programs that cannot keep a stream open, such as cron
    * jobs, scripts and HTTP clients. Any member accepts a renewal, and an unchanged renewal causes
    * no write. The instance is deregistered if it is not renewed within `ttl_ms`.
@@ -817,6 +823,31 @@ export interface SubscribeRequest {
   readonly appliesSplits: boolean;
   /** If nonzero, the stream has heartbeats. See `Heartbeat`. */
   readonly heartbeatIntervalMs: number;
+  /** If true, the stream has `split_routing` messages. It excludes `applies_splits`. */
+  readonly withSplitRouting: boolean;
+}
+
+/**
+ * What a caller needs to keep a user on one side of a traffic split, and to label its call reports.
+ * An instance's *version* is the value of its tag `tag`, or empty. Copies from a region have no side.
+ */
+export interface SplitRouting {
+  /** Empty if the service has no split. No other field is then set. */
+  readonly tag: string;
+  /** The version of the new side. All others belong to the old side. */
+  readonly newVersion: string;
+  /** The versions that a rollout compares with the new one. */
+  readonly oldVersions: readonly string[];
+  /** The `ServiceCalls.split` of calls to `new_version` and `old_versions`. */
+  readonly stage: string;
+  /** True while both sides receive traffic. Otherwise, ignore the keys of calls. */
+  readonly pinsKeys: boolean;
+  /**
+   * A key belongs to the new side if the MurmurHash3 (x86, 32 bits, unsigned) of its UTF-8 bytes
+   * with this seed is less than `hash_threshold`.
+   */
+  readonly hashSeed: number;
+  readonly hashThreshold: number;
 }
 
 export interface SubscribeResponse {
@@ -830,6 +861,8 @@ export interface SubscribeResponse {
    * they or the release state change.
    */
   readonly settings: ServiceSettings | undefined;
+  /** Sent on request before the stream's first instances, and whenever it changes. */
+  readonly splitRouting: SplitRouting | undefined;
   /** The release state. Set in every message that has `settings`. */
   readonly release: Release | undefined;
   /** If set, the message has nothing else. */
@@ -840,7 +873,14 @@ export interface SubscribeResponse {
    */
   readonly clusterEpoch: string;
   /** Name of the oneof field that is set. */
-  readonly kind?: 'snapshot' | 'changes' | 'bookmark' | 'stale' | 'live' | 'settings';
+  readonly kind?:
+    | 'snapshot'
+    | 'changes'
+    | 'bookmark'
+    | 'stale'
+    | 'live'
+    | 'settings'
+    | 'splitRouting';
 }
 
 export interface InstanceSnapshot {
@@ -860,6 +900,12 @@ export interface InstanceSnapshot {
    * During the first minute, a client's earlier list of instances may be better than the snapshot.
    */
   readonly epochAgeMs: number;
+  /**
+   * If nonzero, the cluster was restored or replaced, and servers are still registering again. For
+   * this many milliseconds, prefer the list that you have, and hide instances with the reason
+   * `restored`. It is set only if the call has `after_revision` and the header of another epoch.
+   */
+  readonly keepPreviousMs: number;
 }
 
 /** On an unspecified or unknown type, subscribe again without `after_revision`. */
@@ -1151,6 +1197,23 @@ export interface RegisterStreamRequest {
   readonly ifFree: boolean;
   /** If nonzero, the stream has heartbeats. See `Heartbeat`. */
   readonly heartbeatIntervalMs: number;
+  /**
+   * Without `id`: the name of the client's machine, which makes the default ID <hostname>-<port>.
+   * If another server has that ID, the instance gets <address>-<port>.
+   */
+  readonly hostname: string;
+  /** Without `id`: distinguishes processes that share a port. It follows the port, after a hyphen. */
+  readonly worker: string;
+  /**
+   * Without `address`: the IP address on which the server listens. It is registered unless it is a
+   * wildcard. The call fails with INVALID_ARGUMENT if other machines could not reach it.
+   */
+  readonly listenAddress: string;
+  /**
+   * Without `address`: the local IP address of the client's route to this member. It replaces the
+   * source address of the call as the default, which may be that of a proxy.
+   */
+  readonly routeAddress: string;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */
@@ -1206,6 +1269,16 @@ export interface ReportCheckRequest {
 }
 
 export interface ReportCheckResponse {
+  readonly revision: number;
+}
+
+export interface CloseRegistrationRequest {
+  readonly service: string;
+  /** Instance ID, as returned by RegisterStream. */
+  readonly id: string;
+}
+
+export interface CloseRegistrationResponse {
   readonly revision: number;
 }
 

@@ -8,7 +8,7 @@ import type { Heartbeat } from './tree.js';
  * client keeps it by sending that message to any member before its lease ends.
  */
 export type Coordination = {
-  /** Waits for a lock, a permit or leadership, and holds it. */
+  /** Waits for a lock, a permit or leadership, and holds it. Or holds an ephemeral node. */
   readonly Hold: Method<HoldRequest, HoldResponse>;
   /** Joins a group, and shares keys with its other participants. */
   readonly Participate: Method<ParticipateRequest, ParticipateResponse>;
@@ -52,6 +52,11 @@ export const HoldKind = {
   LOCK: 1,
   SEMAPHORE: 2,
   ELECTION: 3,
+  /**
+   * An ephemeral node at `path`, which waits for nothing. The stream fails with NODE_EXISTS if the
+   * path is taken. Missing parents are created as persistent nodes, and `value` has no default.
+   */
+  NODE: 4,
 } as const;
 
 /** After the first message, only `lease` is read. */
@@ -66,6 +71,8 @@ export interface HoldRequest {
   readonly kind: number;
   /** For a semaphore: the number of permits, from 1 to 1000. */
   readonly limit: number;
+  /** For a node: appends a sequence number to its name, as in `CreateRequest`. */
+  readonly sequential: boolean;
 }
 
 /** Every message but a heartbeat has the whole state. */

@@ -45,6 +45,8 @@ export interface Messages {
   ChangeRolloutRequest: release.ChangeRolloutRequest;
   ChangeRolloutResponse: release.ChangeRolloutResponse;
   CheckReport: catalog.CheckReport;
+  CloseRegistrationRequest: catalog.CloseRegistrationRequest;
+  CloseRegistrationResponse: catalog.CloseRegistrationResponse;
   CloseSessionRequest: sessions.CloseSessionRequest;
   ClusterEvent: cluster.ClusterEvent;
   CommonAttribute: cluster.CommonAttribute;
@@ -245,6 +247,7 @@ export interface Messages {
   Snapshot: tree.Snapshot;
   SnapshotNode: tree.SnapshotNode;
   Split: release.Split;
+  SplitRouting: catalog.SplitRouting;
   SplitSummary: catalog.SplitSummary;
   SplitTraffic: traffic.SplitTraffic;
   Stale: tree.Stale;

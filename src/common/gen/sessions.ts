@@ -24,6 +24,7 @@ import type {
   GetAclResponse,
   GetRequest,
   GetResponse,
+  Heartbeat,
   HistoryRequest,
   HistoryResponse,
   ListRequest,
@@ -253,6 +254,8 @@ export interface StreamRequest {
    * response: the member ignores instances that do not exist or that the client may not read.
    */
   readonly activeRequests: ActiveRequestReport | undefined;
+  /** In the first message: if nonzero, the stream has heartbeats. See `Heartbeat`. */
+  readonly heartbeatIntervalMs: number;
 }
 
 export interface PollInterval {
@@ -382,8 +385,11 @@ export interface StreamShareResponse {
 
 export interface StreamResponse {
   readonly items: readonly StreamItem[];
+  /** If set, the message has nothing else. */
+  readonly heartbeat: Heartbeat | undefined;
   /**
-   * The cluster epoch of the responding member, set in the first message only. If the
+   * The cluster epoch of the responding member, set only in the first message that is not a
+   * heartbeat. With heartbeats, that message follows the first one at once. If the
    * `rollcall-cluster-epoch` header names a different epoch, the stream fails immediately with
    * WRONG_CLUSTER.
    */
