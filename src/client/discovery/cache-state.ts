@@ -9,15 +9,15 @@
  * - A list from a member that has had no leader since it started never introduces a primary.
  */
 
-import { isCompatibleEpoch, isSameCluster } from '../../common/catalog/epoch-compare.js';
+import { isCompatibleEpoch } from '../../common/catalog/epoch-compare.js';
 import type { InstanceChange } from '../../common/catalog/instance-changes.js';
+import { isRestoredList } from '../../common/catalog/previous-list.js';
 import { withoutUnconfirmedClaims } from '../../common/catalog/roles.js';
 import { UNSET_SETTINGS } from '../../common/catalog/service-view.js';
 import { unreachable } from '../../common/lib/assert.js';
 import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
-import { hasReason } from '../../common/model/instance-status.js';
 import { RESTORED_SESSION_MS } from '../../common/model/limits.js';
 import type * as api from '../types.js';
 import type { CachedInstanceList } from './disk-cache.js';
@@ -264,10 +264,7 @@ function prefersOwnList(state: CacheState, view: api.InstanceList, nowMs: number
   const { source, list } = state;
   const isTooOld = source.type === 'saved' && getAgeMs(state, nowMs) > DISK_CACHE_MAX_AGE_MS;
   if (isTooOld || list.instances.length === 0) return false;
-  return (
-    isSameCluster(list.clusterEpoch, view.clusterEpoch) ||
-    view.instances.some((it) => hasReason(it, 'restored'))
-  );
+  return isRestoredList(list.clusterEpoch, view);
 }
 
 function getSourceAfterChange(state: CacheState, view: api.InstanceList): CacheSource {

@@ -16,6 +16,7 @@ import { unreachable } from '../../common/lib/assert.js';
 import type { Cancel } from '../../common/lib/environment.js';
 import { isRollcallError, type RollcallError } from '../../common/model/errors.js';
 import type { Instance } from '../../common/model/instance.js';
+import { REREGISTER_GRACE_MS } from '../../common/model/limits.js';
 import { AuthErrorTracker } from '../core/log.js';
 import { ObservableValue } from '../core/observable.js';
 import type { TreeWatch } from '../core/watch.js';
@@ -58,12 +59,6 @@ export interface ServiceCacheListener {
   onInstances(): void;
   onEnd(): void;
 }
-
-/**
- * After the client switches to a replacement cluster, time allowed for live servers to re-register.
- * Only then is an empty instance list confirmed with a quorum read.
- */
-const REREGISTER_GRACE_MS = 3_000;
 
 export class ServiceCache {
   /**

@@ -35,8 +35,19 @@ export function isNewVersion({ tags }: Pick<Instance, 'tags'>, { tag, value }: S
  * different hash than the consistent-hash load balancers; otherwise all users of one version would
  * land on a few of its servers.
  */
-export function isAssignedToNewVersion({ seed, weight }: Split, key: string): boolean {
-  return hash32(key, hash32(seed)) < (weight / PERCENT) * HASH_RANGE;
+export function isAssignedToNewVersion(split: Split, key: string): boolean {
+  const { hashSeed, hashThreshold } = getKeyHashing(split);
+  return hash32(key, hashSeed) < hashThreshold;
+}
+
+/** A key belongs to the new version if its hash with this seed is below the threshold. */
+export interface KeyHashing {
+  readonly hashSeed: number;
+  readonly hashThreshold: number;
+}
+
+export function getKeyHashing({ seed, weight }: Split): KeyHashing {
+  return { hashSeed: hash32(seed), hashThreshold: Math.ceil((weight / PERCENT) * HASH_RANGE) };
 }
 
 export type Side = 'old' | 'new';

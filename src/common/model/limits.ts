@@ -326,6 +326,11 @@ export const BACKUP_BLOCK_BYTES_MAX = 8 * 1024 * 1024;
  * the restored cluster. Callers prefer their earlier lists for as long.
  */
 export const RESTORED_SESSION_MS = 60_000;
+/**
+ * How long a caller keeps its list after it has switched to a replacement cluster whose list is
+ * empty. Live servers register again within that time.
+ */
+export const REREGISTER_GRACE_MS = 3_000;
 
 // Size limits for Raft replication.
 /**

@@ -119,6 +119,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
   | 'RegisterStream'
   | 'SetState'
   | 'ReportCheck'
+  | 'CloseRegistration'
   | 'RegisterTtl'
   | 'DeregisterTtl'
   | 'SetSplit'

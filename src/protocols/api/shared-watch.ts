@@ -17,7 +17,7 @@ export interface WatchTarget {
   /** The root of the namespace, to which `path` is relative. */
   readonly root: string;
   readonly path: string;
-  readonly scope: 'children' | 'subtree';
+  readonly scope: 'node' | 'children' | 'subtree';
 }
 
 /** Its methods must not call the member's API. */

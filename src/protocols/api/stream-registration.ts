@@ -33,11 +33,11 @@ import {
   toStateEnum,
 } from '../../common/rpc/proto-conversions.js';
 import type { Attachment, Delivery, Request } from '../../server/member/member-api.js';
+import { chooseDefaultAddress } from './default-address.js';
 import { attachIsolated, type CallContext, type CallSink } from './fault-isolation.js';
 import type { Principal } from './member-fanout.js';
 import { expectOutcome, getRejection, type SuccessDelivery, toWriteRequest } from './operation.js';
 import {
-  resolveClientAddress,
   toInstanceSpec,
   toPutCheckCommand,
   toRegisterCommand,
@@ -112,19 +112,21 @@ export class StreamRegistrations {
     stream: RegistrationStream,
   ): StreamRegistration | RollcallError {
     const { service, deps } = this.#context;
-    const defaultAddress = resolveClientAddress(address, service);
+    const defaultAddress = message.address || chooseDefaultAddress(message, address, service);
+    if (defaultAddress instanceof RollcallError) return defaultAddress;
     const spec = toInstanceSpec(message, { address: defaultAddress, registeredAt: deps.wallMs() });
     if (spec instanceof RollcallError) return spec;
+    const ids = message.id === '' ? generateIds(spec, message) : [spec.id];
     const checks = parseChecks(message.checks);
     if (checks instanceof RollcallError) return checks;
     const config: RegistrationConfig = {
       desired: {
-        spec,
+        spec: { ...spec, id: ids[0]! },
         condition: message.ifFree ? 'ifFree' : undefined,
         takeover: message.takeover,
       },
       checks: new ReportedChecks(checks),
-      ids: message.id === '' ? generateCandidateIds(spec) : [spec.id],
+      ids,
       principal,
       peer,
       session: new StreamSession(this.#context, principal, {
@@ -161,6 +163,13 @@ export class StreamRegistrations {
     registration.reportCheck(message.check, onUpdated);
   }
 
+  /** Deregisters an instance that the same principal has registered through this member. */
+  close(message: wire.CloseRegistrationRequest, caller: StreamCaller, onClosed: UpdateCallback) {
+    const registration = this.#find(caller, message);
+    if (registration instanceof RollcallError) return onClosed(registration);
+    registration.deregister(onClosed);
+  }
+
   #find(
     caller: StreamCaller,
     { service, id }: Pick<InstanceSpec, 'service' | 'id'>,
@@ -184,6 +193,14 @@ function toRegistrationKeys(
 ): [connectionKey: string, holderKey: string] {
   const key = JSON.stringify([service, id, principal.namespace, ...principal.identities]);
   return [key + peer, key];
+}
+
+function generateIds(
+  spec: InstanceSpec,
+  { hostname, worker }: wire.RegisterStreamRequest,
+): readonly string[] {
+  const suffix = worker ? `-${worker}` : '';
+  return generateCandidateIds(spec, { suffix, ...(hostname && { host: hostname }) });
 }
 
 function validateConfig({ desired, session }: RegistrationConfig): RollcallError | undefined {
@@ -248,6 +265,15 @@ export class StreamRegistration {
     const check = this.#config.checks.record(input);
     if (check instanceof RollcallError) onUpdated(check);
     else this.#attempt.submitCheck(check, onUpdated);
+  }
+
+  /** Closes the session and then the stream. After a failure, the registration continues. */
+  deregister(onClosed: UpdateCallback): void {
+    this.#attempt.submitClose((result) => {
+      onClosed(result);
+      if (typeof result !== 'number') return;
+      this.#stream.fail(new RollcallError('DEREGISTERED', 'the client closed the registration'));
+    });
   }
 
   close(reason: CloseReason): void {
@@ -377,6 +403,8 @@ class RegistrationAttempt implements CallSink {
   #remainingIds: number;
   readonly #pendingUpdates = new Map<number, UpdateCallback>();
   #nextId = FIRST_UPDATE_ID;
+  /** True once the client has asked to close the session, whose end is then no loss. */
+  #isLeaving = false;
   #isClosed = false;
 
   constructor(
@@ -441,6 +469,20 @@ class RegistrationAttempt implements CallSink {
     });
   }
 
+  /** Closes the session, which deregisters the instance. */
+  submitClose(onClosed: UpdateCallback): void {
+    if (this.#isClosed || this.#isLeaving || this.#incarnation === undefined) {
+      const text = 'the instance is not registered at the moment: cancel its stream instead';
+      return onClosed(new RollcallError('UNAVAILABLE', text));
+    }
+    this.#isLeaving = true;
+    this.#submit({ kind: 'closeSession' }, (result) => {
+      if (typeof result === 'number') this.#config.session.markClosed();
+      else if (!result.retryable && !this.#isClosed) this.#onLost();
+      onClosed(result);
+    });
+  }
+
   #submit(body: CommandBody, onUpdated: UpdateCallback): void {
     const id = this.#nextId++;
     this.#pendingUpdates.set(id, onUpdated);
@@ -463,6 +505,7 @@ class RegistrationAttempt implements CallSink {
     const onUpdated = 'id' in delivery ? this.#pendingUpdates.get(delivery.id) : undefined;
     if (onUpdated !== undefined)
       return this.#onUpdateResult(delivery as SuccessDelivery, onUpdated);
+    if (this.#isLeaving) return;
     if (rejection?.error.code === 'REPLACED') return this.#watchNode('snapshot');
     if (rejection?.error.code === 'ID_IN_USE') {
       const { condition } = this.#config.desired;

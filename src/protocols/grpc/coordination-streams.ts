@@ -19,7 +19,7 @@ import type { QueueRole } from '../../common/model/wait-queue.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import { codec } from '../../common/rpc/service-definitions.js';
 import { KeySharing } from '../api/groups/key-sharing.js';
-import { Contender, type ContenderNode } from '../api/queues/contender.js';
+import { Contender, type ContenderNode, type ContenderRole } from '../api/queues/contender.js';
 import { parseSessionConfig } from '../api/queues/leased-session.js';
 import { getPeerAddress, getPrincipal } from '../grpc-common/principal.js';
 import { MalformedRequest } from '../grpc-common/recovery-interceptor.js';
@@ -34,6 +34,8 @@ type Call<Request> = ServerCall<Request | MalformedRequest, Buffer>;
 
 /** How often the permissions of a stream are checked while it is sent nothing. */
 const ACCESS_CHECK_INTERVAL_MS = 1_000;
+/** The path of a sequential node is validated and authorized with this number. */
+const FIRST_SUFFIX = '0000000000';
 const REQUIRED_VERBS = ['read', 'write'] as const;
 
 abstract class QueueStream<Request extends QueueRequest> implements LongCall {
@@ -69,7 +71,7 @@ abstract class QueueStream<Request extends QueueRequest> implements LongCall {
     });
   }
 
-  protected abstract parseRole(first: Request): QueueRole | RollcallError;
+  protected abstract parseRole(first: Request): ContenderRole | RollcallError;
   protected abstract onStatus(node: ContenderNode, isHolding: boolean, at: SessionAttached): void;
   protected abstract onRenewed(): void;
 
@@ -134,13 +136,15 @@ abstract class QueueStream<Request extends QueueRequest> implements LongCall {
     const { context, call } = this;
     const { path, lease } = first;
     const principal = getPrincipal(call);
-    const pathError = path === ROOT ? 'it must not be the root node' : validatePath(path);
-    if (pathError !== undefined) return invalidArgument(`invalid path: ${pathError}`);
     const role = this.parseRole(first);
     if (role instanceof RollcallError) return role;
+    const checkedPath = role.kind === 'node' && role.isSequential ? path + FIRST_SUFFIX : path;
+    const pathError =
+      checkedPath === ROOT ? 'it must not be the root node' : validatePath(checkedPath);
+    if (pathError !== undefined) return invalidArgument(`invalid path: ${pathError}`);
     const config = parseSessionConfig(lease, getPeerAddress(call));
     if (config instanceof RollcallError) return config;
-    const qualifiedPath = qualifyPath(resolveNamespaceRoot(principal), path);
+    const qualifiedPath = qualifyPath(resolveNamespaceRoot(principal), checkedPath);
     const denial = context.service.access.checkAccess(principal.identities, 'read', qualifiedPath);
     if (denial !== undefined) return new RollcallError('DENIED', denial);
     const error = startHeartbeats(context, call, first.heartbeatIntervalMs);
@@ -150,7 +154,8 @@ abstract class QueueStream<Request extends QueueRequest> implements LongCall {
     this.#stopAccessChecks = context.ticker.add(ACCESS_CHECK_INTERVAL_MS, () =>
       this.#failIfDenied(),
     );
-    const value = first.value.length > 0 ? first.value : Buffer.from(config.label);
+    const hasValue = first.value.length > 0 || role.kind === 'node';
+    const value = hasValue ? first.value : Buffer.from(config.label);
     const options = { principal, config, renewal: lease!.renewal, path, role, value };
     this.contender = new Contender(context, options, {
       onStatus: (...status) => this.onStatus(...status),
@@ -175,12 +180,16 @@ abstract class QueueStream<Request extends QueueRequest> implements LongCall {
 class HoldStream extends QueueStream<wire.HoldRequest> {
   #status: Outgoing<wire.HoldResponse> | undefined;
 
-  protected parseRole({ kind, limit }: wire.HoldRequest): QueueRole | RollcallError {
+  protected parseRole(first: wire.HoldRequest): ContenderRole | RollcallError {
+    const { kind, limit, sequential } = first;
+    if (sequential && kind !== HoldKind.NODE)
+      return invalidArgument('sequential is true: set kind to HOLD_KIND_NODE');
     if (kind === HoldKind.SEMAPHORE)
       return limit >= 1 && limit <= SEMAPHORE_LIMIT_MAX
         ? { kind: 'semaphore', limit }
         : invalidArgument(`limit is ${limit}: use 1 to ${SEMAPHORE_LIMIT_MAX}`);
     if (limit > 1) return invalidArgument(`limit is ${limit}: set kind to HOLD_KIND_SEMAPHORE`);
+    if (kind === HoldKind.NODE) return { kind: 'node', isSequential: sequential };
     if (kind === HoldKind.ELECTION) return { kind: 'election', limit: 1 };
     const isLock = kind === HoldKind.LOCK || kind === HoldKind.UNSPECIFIED;
     return isLock ? { kind: 'lock', limit: 1 } : invalidArgument(`unknown kind ${kind}`);

@@ -1,7 +1,7 @@
 /**
- * Handlers for registration RPCs. RegisterStream, SetState and ReportCheck manage a registration
- * that is bound to a stream. RegisterTtl and DeregisterTtl manage a TTL registration, which the
- * client renews with heartbeats to any member.
+ * Handlers for registration RPCs. RegisterStream, SetState, ReportCheck and CloseRegistration manage
+ * a registration that is bound to a stream. RegisterTtl and DeregisterTtl manage a TTL
+ * registration, which the client renews with heartbeats to any member.
  */
 
 import type * as wire from '../../common/gen/index.js';
@@ -71,6 +71,15 @@ export function reportCheck(context: GrpcContext) {
   return (call: ServerCall<wire.ReportCheckRequest>, reply: AnyReply): void => {
     const finish = createCallFinisher(context, reply, 'Catalog/ReportCheck');
     context.streamRegistrations.reportCheck(call.request, toStreamCaller(call), (result) =>
+      finish(typeof result === 'number' ? { revision: result } : result),
+    );
+  };
+}
+
+export function closeRegistration(context: GrpcContext) {
+  return (call: ServerCall<wire.CloseRegistrationRequest>, reply: AnyReply): void => {
+    const finish = createCallFinisher(context, reply, 'Catalog/CloseRegistration');
+    context.streamRegistrations.close(call.request, toStreamCaller(call), (result) =>
       finish(typeof result === 'number' ? { revision: result } : result),
     );
   };

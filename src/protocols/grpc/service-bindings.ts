@@ -29,6 +29,7 @@ import { createConsulHandler } from './consul-handler.js';
 import { hold, participate } from './coordination-streams.js';
 import { FAST_TREE_OPERATIONS } from './fast-encoders.js';
 import {
+  closeRegistration,
   createTtlHandlers,
   handleRegisterStream,
   reportCheck,
@@ -83,6 +84,7 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
     RegisterStream: toStreamHandler(handleRegisterStream),
     SetState: setState(context),
     ReportCheck: reportCheck(context),
+    CloseRegistration: closeRegistration(context),
     ...createTtlHandlers(context),
     ...createReleaseHandlers(context),
   };

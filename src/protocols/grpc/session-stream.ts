@@ -48,6 +48,7 @@ import { AttachedCall } from './attached-call.js';
 import { StreamFrames } from './fast-encoders.js';
 import { STALLED_STREAM_OPERATIONS_MAX } from './limits.js';
 import { SessionShares } from './session-shares.js';
+import { startHeartbeats } from './stream-heartbeats.js';
 import { StreamTouches } from './stream-touches.js';
 import { tooManyCalls } from './unary-calls.js';
 import { encodeWatchResponses, frameWatchResponses, type WatchFormat } from './watch-encoder.js';
@@ -63,6 +64,8 @@ interface PendingOperation extends ResponseContext {
 }
 
 export class SessionStream extends AttachedCall {
+  readonly #call: Call;
+  #hasReceived = false;
   readonly #caller: CallerInfo;
   /** The source address of the stream's connection. */
   readonly #sourceAddress: string;
@@ -88,6 +91,7 @@ export class SessionStream extends AttachedCall {
   constructor(context: GrpcContext, call: Call) {
     super(context, call, { ordered: true, followsMembers: true, protocol: 'sdk' });
     const sourceAddress = getPeerAddress(call);
+    this.#call = call;
     this.#sourceAddress = sourceAddress;
     this.#principal = getPrincipal(call);
     this.#touches = new StreamTouches(context, this.attachment);
@@ -154,6 +158,9 @@ export class SessionStream extends AttachedCall {
   #receive(frame: wire.StreamRequest | MalformedRequest): void {
     if (frame instanceof MalformedRequest) return this.fail(frame.error);
     if (frame.leaving) return this.#onEnd('local');
+    const heartbeatError = this.#hasReceived ? undefined : this.#startHeartbeats(frame);
+    if (heartbeatError !== undefined) return this.fail(heartbeatError);
+    this.#hasReceived = true;
     this.#outlivesClient ||= frame.outlivesClient;
     if (!this.#isClientReading(frame))
       return this.fail(new RollcallError('OVERLOADED', 'the client is not reading its responses'));
@@ -176,6 +183,14 @@ export class SessionStream extends AttachedCall {
     this.context.metrics.inFlight(this.#pending.size - previousPendingCount);
     this.attachment.submit(requests);
     this.#send();
+  }
+
+  /** An empty message follows, to carry the cluster epoch to a client that sends no operation. */
+  #startHeartbeats({ heartbeatIntervalMs }: wire.StreamRequest): RollcallError | undefined {
+    if (!heartbeatIntervalMs) return undefined;
+    const error = startHeartbeats(this.context, this.#call, heartbeatIntervalMs);
+    if (error === undefined) this.writer.write(Buffer.alloc(0));
+    return error;
   }
 
   #acknowledge(ackedSeq: number): RollcallError | undefined {

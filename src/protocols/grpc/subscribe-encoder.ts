@@ -28,13 +28,15 @@ const CHANGE_TYPES: Readonly<Record<InstanceChange['type'], number>> = {
   leave: wire.ChangeType.LEAVE,
 };
 
+type EpochTimes = Pick<wire.InstanceSnapshot, 'epochAgeMs' | 'keepPreviousMs'>;
+
 export function encodeUpdate(
   update: InstanceUpdate,
   state: ServiceState,
-  getEpochAgeMs: () => number,
-): Iterator<Buffer> {
+  getEpochTimes: () => EpochTimes,
+): IterableIterator<Buffer> {
   if (update.type === 'changes') return encodeChanges(update);
-  if (update.type === 'snapshot') return encodeSnapshot(update, state.revision, getEpochAgeMs());
+  if (update.type === 'snapshot') return encodeSnapshot(update, state.revision, getEpochTimes());
   const { settings } = state;
   return [
     encodeSubscribeResponse({ settings, release: toReleaseMessage(settings.release) }),
@@ -79,7 +81,7 @@ function findChunkEnd<T>(
 function* encodeSnapshot(
   snapshot: SnapshotUpdate,
   revision: number,
-  epochAgeMs: number,
+  { epochAgeMs, keepPreviousMs }: EpochTimes,
 ): Generator<Buffer> {
   const { instances, resync, isEpochChanged } = snapshot;
   let chunkStart = 0;
@@ -93,6 +95,7 @@ function* encodeSnapshot(
     writer.uint(tags.INSTANCE_SNAPSHOT_MORE, Number(chunkEnd < instances.length));
     writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_CHANGED, Number(isEpochChanged));
     writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_AGE_MS, epochAgeMs);
+    writer.uint(tags.INSTANCE_SNAPSHOT_KEEP_PREVIOUS_MS, keepPreviousMs);
     writer.end(snapshotOffset);
     yield writer.take();
     chunkStart = chunkEnd;

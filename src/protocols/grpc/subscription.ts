@@ -4,10 +4,13 @@
  * its quota.
  */
 
+import type { ServiceState } from '../../common/catalog/catalog-reader.js';
 import type { InstanceUpdate } from '../../common/catalog/instance-cursor.js';
+import { getKeepPreviousMs } from '../../common/catalog/previous-list.js';
+import { getSplitRouting, type SplitRouting } from '../../common/catalog/split-routing.js';
 import { servicePath } from '../../common/codec/instance.js';
 import type * as wire from '../../common/gen/index.js';
-import { isRollcallError, RollcallError } from '../../common/model/errors.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../common/model/errors.js';
 import type { InstanceFilter } from '../../common/model/instance.js';
 import { toWireMs } from '../../common/rpc/proto-conversions.js';
 import type { Delivery } from '../../server/member/member-api.js';
@@ -37,6 +40,8 @@ export function subscribe(context: GrpcContext, call: Call): RollcallError | und
   if (filter instanceof RollcallError) return filter;
   const validationError = validateServiceName(call.request.service);
   if (validationError !== undefined) return validationError;
+  if (call.request.withSplitRouting && call.request.appliesSplits)
+    return invalidArgument('with_split_routing cannot be combined with applies_splits');
   new Subscription(context, call, filter);
   return undefined;
 }
@@ -49,6 +54,8 @@ class Subscription extends AttachedCall {
   #liveRevision: number | undefined;
   #isBookmarkDue = false;
   #hasFlushedChanges = false;
+  /** The split routing that the client has. Undefined until the first has been sent. */
+  #sent: { readonly routing: SplitRouting | undefined } | undefined;
 
   constructor(context: GrpcContext, call: Call, filter: InstanceFilter | undefined) {
     super(context, call);
@@ -63,7 +70,7 @@ class Subscription extends AttachedCall {
 
   #subscribe(call: Call, filter: InstanceFilter | undefined): InstanceFeed<Buffer> {
     const { context } = this;
-    const { service, afterRevision: revision, appliesSplits } = call.request;
+    const { service, afterRevision: revision, appliesSplits, withSplitRouting } = call.request;
     const clusterEpoch = context.epochInterceptor.getClientEpoch(call);
     return context.catalogCache.subscribe(service, getPrincipal(call), {
       filter,
@@ -73,12 +80,39 @@ class Subscription extends AttachedCall {
       sink: {
         encode: (update, state) => {
           this.#batchWrites(update);
-          return encodeUpdate(update, state, () => context.service.status().epochAgeMs);
+          const messages = encodeUpdate(update, state, () => {
+            const { epochAgeMs } = context.service.status();
+            const isNewEpoch = update.type === 'snapshot' && update.isEpochChanged;
+            const keepPreviousMs = isNewEpoch
+              ? getKeepPreviousMs(clusterEpoch, state, epochAgeMs)
+              : 0;
+            return { epochAgeMs, keepPreviousMs };
+          });
+          return withSplitRouting ? this.#addSplitRouting(messages, state, filter) : messages;
         },
         hasCapacity: (measureNext) => this.writer.hasCapacity(measureNext),
         write: (bytes) => this.writer.write(bytes),
       },
     });
+  }
+
+  /**
+   * Adds the split routing if it has changed. Pinning begins before the instances change, and ends
+   * after that, so that no key reaches the wrong side in between.
+   */
+  *#addSplitRouting(
+    messages: Iterable<Buffer>,
+    state: ServiceState,
+    filter: InstanceFilter | undefined,
+  ): Generator<Buffer> {
+    const routing = getSplitRouting(state, filter);
+    const sent = this.#sent;
+    if (sent !== undefined && sent.routing === routing) return yield* messages;
+    this.#sent = { routing };
+    const endsPinning = sent?.routing?.pinsKeys === true && routing?.pinsKeys !== true;
+    if (endsPinning) yield* messages;
+    yield encodeSubscribeResponse({ splitRouting: routing ?? {} });
+    if (!endsPinning) yield* messages;
   }
 
   deliver(batch: readonly Delivery[]): void {

@@ -1,6 +1,7 @@
 /**
  * A client's place in the queue of a lock, semaphore, election or group, for the lifetime of one
- * stream. The place is a node in the client's session, so the next stream finds it again.
+ * stream. The place is a node in the client's session, so the next stream finds it again. A plain
+ * ephemeral node is a place that waits for nothing.
  */
 
 import { quotaKey } from '../../../common/admission/fair-share.js';
@@ -19,20 +20,22 @@ import { toCreate } from '../groups/rules/group-writes.js';
 import type { Principal } from '../member-fanout.js';
 import { expectOutcome, expectQueryResult } from '../operation.js';
 import { type LeaseContext, LeasedSession, type SessionConfig } from './leased-session.js';
-import type { QueueWatches } from './queue-watches.js';
+import type { QueueSubscriber, QueueWatches } from './queue-watches.js';
 
 export interface ContenderContext extends LeaseContext {
   readonly queues: QueueWatches;
 }
+
+export type ContenderRole = QueueRole | { readonly kind: 'node'; readonly isSequential: boolean };
 
 export interface ContenderOptions {
   readonly principal: Principal;
   readonly config: SessionConfig;
   /** The renewal in the stream's first message. */
   readonly renewal: number;
-  /** The path of the queue. */
+  /** The path of the queue, or of a plain node. */
   readonly path: string;
-  readonly role: QueueRole;
+  readonly role: ContenderRole;
   readonly value: Uint8Array;
 }
 
@@ -107,23 +110,33 @@ export class Contender {
 
   /** Returns undefined if the session has no nodes. */
   async #findNode(): Promise<ContenderNode | undefined> {
-    const { path: queue, role } = this.#options;
     const listOwned = async (prefix: string) =>
       expectQueryResult(await this.session.read({ type: 'owned', prefix }), 'owned');
     const all = await listOwned(ROOT);
     if (all.paths.length === 0 && !all.isTooLarge) return undefined;
     // Only the keys of a group can be too many to list.
-    const { paths } = all.isTooLarge
-      ? await listOwned(childPath(queue, formatQueuePrefix(role)))
-      : all;
-    const path = paths.find((it) => {
-      const { kind, limit } = parseQueueRole(it) ?? {};
-      return parentPath(it) === queue && kind === role.kind && limit === role.limit;
-    });
+    const { paths } = all.isTooLarge ? await listOwned(this.#getPrefix(0)) : all;
+    const path = paths.find((it) => this.#isOwnPath(it));
     const result = path && (await this.session.read({ type: 'stat', path }));
     const stat = result ? expectQueryResult(result, 'stat').stat : undefined;
-    if (path === undefined || stat === undefined) throw nodeGoneError(queue);
+    if (path === undefined || stat === undefined) throw nodeGoneError(this.#options.path);
     return { path, createRevision: stat.createRevision };
+  }
+
+  #isOwnPath(candidate: string): boolean {
+    const { path, role } = this.#options;
+    if (role.kind === 'node')
+      return role.isSequential
+        ? candidate.startsWith(path) && /^\d+$/.test(candidate.slice(path.length))
+        : candidate === path;
+    const { kind, limit } = parseQueueRole(candidate) ?? {};
+    return parentPath(candidate) === path && kind === role.kind && limit === role.limit;
+  }
+
+  /** Returns the path of the node without its sequence number. */
+  #getPrefix(rank: number): string {
+    const { path, role } = this.#options;
+    return role.kind === 'node' ? path : childPath(path, formatQueuePrefix(role, rank));
   }
 
   async #createNode(): Promise<ContenderNode> {
@@ -136,31 +149,35 @@ export class Contender {
         return { path, createRevision: stat.createRevision };
       } catch (error) {
         if (!isRollcallError(error, 'NO_PARENT') || attempt === CREATE_ATTEMPTS) throw error;
-        await this.#createContainers(this.#options.path);
+        await this.#createAncestors(`${this.#getPrefix(0)}0`);
       }
     }
   }
 
-  async #createContainers(path: string): Promise<void> {
+  /** A plain node's parents are persistent, so that its sequence numbers never start again. */
+  async #createAncestors(path: string): Promise<void> {
     const parent = parentPath(path)!;
-    if (parent !== ROOT) await this.#createContainers(parent);
-    const create = toCreate(path, '', 'container');
+    if (parent === ROOT) return;
+    await this.#createAncestors(parent);
+    const kind = this.#options.role.kind === 'node' ? 'persistent' : 'container';
+    const create = toCreate(parent, '', kind);
     await this.session.write(create).catch(ignoreErrorCodes('NODE_EXISTS', 'NO_PARENT'));
   }
 
   #toCreate(rank: number): Create {
-    const { path, role, value } = this.#options;
-    const prefix = childPath(path, formatQueuePrefix(role, rank));
-    return { ...toCreate(prefix, '', 'ephemeral'), data: value, sequential: true };
+    const { role, value } = this.#options;
+    const sequential = role.kind !== 'node' || role.isSequential;
+    return { ...toCreate(this.#getPrefix(rank), '', 'ephemeral'), data: value, sequential };
   }
 
   #follow(node: ContenderNode, attached: SessionAttached): void {
     if (this.#state !== 'open') return;
     const { principal, path, role } = this.#options;
-    this.#unsubscribe = this.#context.queues.subscribe(resolveNamespaceRoot(principal), {
+    const subscriber: QueueSubscriber = {
       ...node,
       quotaKey: quotaKey(principal.identities),
       onWaiting: (rank) => {
+        if (role.kind === 'node') return this.#listener.onStatus(node, true, attached);
         if (rank === undefined) return this.#listener.onStatus(node, false, attached);
         this.#unsubscribe?.();
         this.#run(this.#rejoin(node, rank, attached));
@@ -169,7 +186,10 @@ export class Contender {
       // If the session has ended, its own error follows at once, and is more precise.
       onDeleted: () => this.#context.deps.defer(() => this.#failUnlessLeaving(nodeGoneError(path))),
       onFailed: (error) => this.#failUnlessLeaving(error),
-    });
+    };
+    const root = resolveNamespaceRoot(principal);
+    const scope = role.kind === 'node' ? 'node' : 'children';
+    this.#unsubscribe = this.#context.queues.subscribe(root, subscriber, scope);
   }
 
   async #rejoin(node: ContenderNode, rank: number, attached: SessionAttached): Promise<void> {

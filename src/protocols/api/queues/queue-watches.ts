@@ -31,6 +31,14 @@ export interface QueueSubscriber {
   onFailed(error: RollcallError): void;
 }
 
+type QueueScope = 'children' | 'node';
+
+interface QueueTarget {
+  readonly root: string;
+  readonly path: string;
+  readonly scope: QueueScope;
+}
+
 export class QueueWatches {
   readonly #context: CallContext;
   readonly #byPath = new Map<string, QueueWatch>();
@@ -39,12 +47,15 @@ export class QueueWatches {
     this.#context = context;
   }
 
-  /** Follows a node that this member has applied. Returns a function that ends the subscription. */
-  subscribe(root: string, subscriber: QueueSubscriber): () => void {
-    const path = parentPath(subscriber.path)!;
-    const key = qualifyPath(root, path);
+  /**
+   * Follows a node that this member has applied. With the scope `node`, it is a queue of its own.
+   * Returns a function that ends the subscription.
+   */
+  subscribe(root: string, subscriber: QueueSubscriber, scope: QueueScope): () => void {
+    const path = scope === 'node' ? subscriber.path : parentPath(subscriber.path)!;
+    const key = `${scope} ${qualifyPath(root, path)}`;
     const queue = this.#byPath.getOrInsertComputed(key, () => {
-      return new QueueWatch(this.#context, root, path, () => this.#byPath.delete(key));
+      return new QueueWatch(this.#context, { root, path, scope }, () => this.#byPath.delete(key));
     });
     queue.add(subscriber);
     return () => queue.remove(subscriber);
@@ -53,7 +64,7 @@ export class QueueWatches {
 
 class QueueWatch implements NodeCopy {
   readonly #context: CallContext;
-  readonly #path: string;
+  readonly #target: QueueTarget;
   readonly #onClose: () => void;
   readonly #watch: SharedWatch;
   readonly #account: MemoryAccount;
@@ -68,12 +79,12 @@ class QueueWatch implements NodeCopy {
   readonly #unchecked = new Map<QueueSubscriber, number>();
   readonly #notHolding = new Set<QueueSubscriber>();
 
-  constructor(context: CallContext, root: string, path: string, onClose: () => void) {
+  constructor(context: CallContext, target: QueueTarget, onClose: () => void) {
     this.#context = context;
-    this.#path = path;
+    this.#target = target;
     this.#onClose = onClose;
     this.#account = new MemoryAccount(context.service.connections.memory);
-    this.#watch = new SharedWatch(context, { root, path, scope: 'children' }, this);
+    this.#watch = new SharedWatch(context, target, this);
   }
 
   add(subscriber: QueueSubscriber): void {
@@ -103,7 +114,8 @@ class QueueWatch implements NodeCopy {
   }
 
   apply({ path, stat }: Pick<TreeNode, 'path' | 'stat'>, isDeleted: boolean): void {
-    if (stat.kind !== 'ephemeral' || parentPath(path) !== this.#path) return;
+    const queuePath = this.#target.scope === 'node' ? path : parentPath(path);
+    if (stat.kind !== 'ephemeral' || queuePath !== this.#target.path) return;
     if (isDeleted) {
       this.#nodes.delete(path);
       this.#foreignPaths.delete(path);

@@ -126,7 +126,29 @@ describe('every response names the cluster epoch', () => {
   });
 });
 
+it('a session stream with heartbeats names the epoch without an operation', async () => {
+  const { call, frames } = openSessionStream();
+  call.write({ heartbeatIntervalMs: 1_000 });
+  expect(await frames.next()).toMatchObject({ heartbeat: {}, clusterEpoch: '' });
+  expect(await frames.next()).toMatchObject({ heartbeat: undefined, clusterEpoch: ownEpoch });
+  await harness.advanceUntil(() => frames.received.some(({ heartbeat }) => heartbeat));
+  frames.cancel();
+  const invalid = openSessionStream();
+  invalid.call.write({ heartbeatIntervalMs: 1 });
+  expect((await invalid.frames.end())?.detail?.code).toBe('INVALID_ARGUMENT');
+});
+
 describe('a request addressed to another cluster epoch', () => {
+  it('only a subscriber from another epoch is told to keep its list', async () => {
+    const getKeepMs = async (afterRevision: number, epoch: string) => {
+      const stream = openServerStream(Catalog.Subscribe, { service: 'none', afterRevision }, epoch);
+      const { snapshot } = await stream.next();
+      stream.cancel();
+      return snapshot!.keepPreviousMs;
+    };
+    expect([await getKeepMs(1, OTHER_EPOCH), await getKeepMs(0, OTHER_EPOCH)]).toEqual([3_000, 0]);
+  });
+
   it('reads and writes addressed to another cluster epoch are rejected', async () => {
     const { revision } = await harness.call(Tree.Get, { path: '/a' });
     const calls = [

@@ -165,9 +165,51 @@ describe('Hold', () => {
     { kind: HoldKind.SEMAPHORE, limit: 1_001 },
     { limit: 2 },
     { kind: 9 },
+    { sequential: true },
+    { kind: HoldKind.NODE, path: '/' },
+    { kind: HoldKind.NODE, path: '/a/' },
+    { kind: HoldKind.NODE, limit: 2 },
     { heartbeatIntervalMs: 1 },
   ])('an invalid first message is rejected (%#)', async (request) => {
     expect(await getCode(hold(createPath(), request))).toBe('INVALID_ARGUMENT');
+  });
+});
+
+describe('Hold of a plain node', () => {
+  const kind = HoldKind.NODE;
+
+  test('the node has persistent parents, excludes a second owner, and ends with its place', async () => {
+    const parent = createPath();
+    const path = `${parent}/a`;
+    const owner = hold(path, { kind });
+    expect(await owner.next()).toMatchObject({ node: path, isHolding: true });
+    expect(await sdk.get(path)).toMatchObject({ stat: { kind: 'ephemeral', dataLength: 0 } });
+    expect((await sdk.get(parent))!.stat.kind).toBe('persistent');
+    expect(await getCode(hold(path, { kind }))).toBe('NODE_EXISTS');
+    await sdk.set(path, 'changed');
+    owner.send({ lease: { leave: true } });
+    expect(await owner.end()).toBeUndefined();
+    expect(await sdk.get(path)).toBeUndefined();
+  });
+
+  test.each(['w-', ''])('sequential nodes named "%s…" wait for nothing', async (name) => {
+    const [parent, lease] = [createPath(), createLease()];
+    const request = { kind, sequential: true, value: Buffer.from('me') };
+    await hold(`${parent}/${name}`, request).next();
+    const second = await hold(`${parent}/${name}`, { ...request, lease }).next();
+    expect(second).toMatchObject({ node: `${parent}/${name}0000000001`, isHolding: true });
+    expect(String((await sdk.get(second.node))!.data)).toBe('me');
+    const { node, fencingToken } = await hold(`${parent}/${name}`, { ...request, lease }).next();
+    expect([node, fencingToken]).toEqual([second.node, second.fencingToken]);
+  });
+
+  test('the stream ends if the node is replaced at one revision', async () => {
+    const path = createPath();
+    const owner = hold(path, { kind });
+    await owner.next();
+    await using session = await sdk.session();
+    await session.transact((t) => t.delete(path).createEphemeral(path));
+    expect(await getCode(owner)).toBe('NO_NODE');
   });
 });
 

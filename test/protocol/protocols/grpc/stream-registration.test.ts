@@ -50,6 +50,53 @@ test('a stream-bound registration is deregistered when its call is cancelled', a
   expect(await waitForDeparture('cancelled')).toMatchObject({ reason: 'closed' });
 });
 
+test('CloseRegistration responds once the instance and its session are gone', async () => {
+  const registration = registerStream('closed', { label: 'closing' });
+  const { id } = (await registration.next()).instance!;
+  const other = registerStream('closed', { port: 2 });
+  await other.next();
+  await harness.call(Catalog.CloseRegistration, { service: 'closed', id });
+  expect((await listInstances('closed')).map(({ port }) => port)).toEqual([2]);
+  expect((await registration.end())?.detail?.code).toBe('DEREGISTERED');
+  await harness.time.advance(5_000);
+  expect(await listInstances('closed')).toHaveLength(1);
+  expect(await getSessionTimeoutMs('closing')).toBeUndefined();
+  expect(await waitForDeparture('closed')).toMatchObject({ id, reason: 'closed' });
+  await expect(
+    harness.call(Catalog.CloseRegistration, { service: 'closed', id }),
+  ).rejects.toMatchObject({ code: status.NOT_FOUND });
+  other.cancel();
+});
+
+test('the default ID has the host name and the worker, and falls back to the address', async () => {
+  const requests = [
+    { hostname: 'vm' },
+    { hostname: 'vm', worker: '7' },
+    { hostname: 'vm', address: '10.0.0.2' },
+    { hostname: 'vm', worker: '7', id: 'own' },
+  ];
+  const ids = [];
+  for (const request of requests) {
+    const registration = registerStream('named', request);
+    onTestFinished(() => registration.cancel());
+    ids.push((await registration.next()).instance!.id);
+  }
+  expect(ids).toEqual(['vm-1', 'vm-1-7', '10.0.0.2-1', 'own']);
+});
+
+test.each([{ worker: 'a/b' }, { hostname: 'a/b' }, { address: '', routeAddress: 'vm' }])(
+  'a registration with %o is rejected',
+  async (request) => {
+    expect((await registerStream('invalid', request).end())?.code).toBe(status.INVALID_ARGUMENT);
+  },
+);
+
+test('without an address, the route address replaces the source of the call', async () => {
+  const registration = registerStream('routed', { address: '', routeAddress: '10.0.0.9' });
+  expect((await registration.next()).instance).toMatchObject({ address: '10.0.0.9' });
+  registration.cancel();
+});
+
 /**
  * Registers over a raw HTTP/2 connection and returns the socket, so that a test can cut the
  * connection without cancelling the call.

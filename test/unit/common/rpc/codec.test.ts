@@ -113,6 +113,7 @@ describe('service definitions', () => {
       'RegisterStream',
       'SetState',
       'ReportCheck',
+      'CloseRegistration',
       'RegisterTtl',
       'DeregisterTtl',
     ]);
