@@ -38,7 +38,8 @@ const ZOOKEEPER = [
 ];
 
 /**
- * The slices by their directory under test/. `.ci/run` always installs the packages of e2e/core.
+ * The slices by their directory under test/. `.ci/run` always installs the packages of e2e/core and
+ * compat/sdks/quick.
  *
  * @type {Record<string, { debian?: string[], pypi?: string[] }>}
  */
@@ -107,6 +108,7 @@ export const SLICES = {
   },
   'compat/rollouts': { debian: ['golang-go'] },
   'compat/client': { debian: ['nginx-light'] },
+  'compat/sdks': { debian: ['iproute2', 'vde-switch', 'vde-wirefilter', 'curl'] },
   'compat/secured': {
     debian: [
       'bind9-dnsutils',
@@ -149,6 +151,7 @@ export const RELEASE_SLICES = [
   'compat/packages',
   'robustness/recovery',
   'compat/upgrade',
+  'compat/sdks',
   'robustness/storage',
   'robustness/crash-points',
   'robustness/simulation',
