@@ -13,8 +13,8 @@ import {
   ShapedNetwork,
 } from '../../support/network/links.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
-import { buildSdks } from '../../support/sdks/languages.js';
-import { eventually, forEach, startPrograms } from '../../support/sdks/program.js';
+import { buildSdks, LANGUAGES } from '../../support/sdks/languages.js';
+import { eventually, forEach, SdkProgram, startPrograms } from '../../support/sdks/program.js';
 import { expectNothingLost, startWorkload, untilCurrent } from '../../support/sdks/workload.js';
 import { COMPILE_TIMEOUT_MS } from '../../support/system/languages.js';
 
@@ -83,7 +83,7 @@ async function startMachines(context: TestContext, members: Record<string, strin
     hosts.add(name, `${address}/24`);
   await startCluster(hosts, directory, members);
   const options = { endpoints: [`${MEMBERS.r1}:8655`], prefix: onHost(hosts, 'app') };
-  return { hosts, start: (env = {}) => startPrograms(context, { ...options, env }) };
+  return { hosts, options, start: (env = {}) => startPrograms(context, { ...options, env }) };
 }
 
 test.concurrent('programs leave a member that is cut off from the others', async (context) => {
@@ -100,7 +100,7 @@ test.concurrent('programs leave a member that is cut off from the others', async
 });
 
 test.concurrent('a remote program registers a reachable address, and guards its token', async (context) => {
-  const { start } = await startMachines(context, { r1: MEMBERS.r1 });
+  const { options, start } = await startMachines(context, { r1: MEMBERS.r1 });
   // Nothing listens on this port of the program's own machine.
   const proxy = `http://${CLIENT_ADDRESS}:1`;
   const proxies = { http_proxy: proxy, https_proxy: proxy, HTTPS_PROXY: proxy, no_proxy: '' };
@@ -113,9 +113,10 @@ test.concurrent('a remote program registers a reachable address, and guards its 
     await program.end();
   });
   // An SDK may refuse the configuration when it creates the client, or at the first call.
-  const outcomes = await start({ ROLLCALL_TOKEN: `rct_app.${'a'.repeat(43)}` });
-  await forEach(outcomes, async (program) => {
-    const { message } = await program.fail('get', { path: '/' });
-    expect(message + program.stderr).toMatch(/ROLLCALL_INSECURE/);
-  });
+  const env = { ROLLCALL_TOKEN: `rct_app.${'a'.repeat(43)}` };
+  for (const language of LANGUAGES) {
+    const starting = SdkProgram.start(context, language, { ...options, env });
+    const read = starting.then((program) => program.call('get', { path: '/' }));
+    await expect(read, language).rejects.toThrow(/ROLLCALL_INSECURE/);
+  }
 });

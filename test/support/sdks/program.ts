@@ -70,7 +70,8 @@ export class SdkProgram {
     createInterface({ input: this.#child.stdout }).on('line', (line) => this.#onLine(line));
     this.#exited = once(this.#child, 'close');
     void this.#exited.then(([code, signal]) => {
-      const error = new Error(`the ${language} program ended with ${code ?? signal}`);
+      const reason = `${code ?? signal}: ${this.stderr.slice(-2_000)}`;
+      const error = new Error(`the ${language} program ended with ${reason}`);
       for (const { reject } of [this.#started, ...this.#pending.values()]) reject(error);
     });
   }

@@ -41,9 +41,10 @@ async function run({ signal }: TestContext, cwd: string, command: string): Promi
 }
 
 for (const [language, { checks, generator, generated }] of Object.entries(SDKS)) {
-  if (!LANGUAGES.includes(language as Language)) continue;
   const directory = join(root, 'sdk', language);
-  const skipReason = describeMissingTools(language as Language);
+  const skipReason = LANGUAGES.includes(language as Language)
+    ? describeMissingTools(language as Language)
+    : 'not in ROLLCALL_TEST_LANGUAGES';
 
   describe.concurrent(`sdk/${language}`, { timeout: COMPILE_TIMEOUT_MS }, () => {
     test.for(checks)('%s succeeds', async (command, context) => {
