@@ -42,9 +42,9 @@ export type ServiceSummary = Omit<
 > &
   ServiceHealth & {
     /** The rollout that is in progress. */
-    readonly rollout: RolloutSummary | null;
-    /** Null unless there is a split, a healthy instance is idle, or an unapproved version serves. */
-    readonly versions: VersionSummary | null;
+    readonly rollout: RolloutSummary | undefined;
+    /** Set if there is a split, a healthy instance is idle, or an unapproved version serves. */
+    readonly versions: VersionSummary | undefined;
     /** Set if the drain wait ends before one of the service's readers has seen the drain. */
     readonly cutOffReader?: CutOffReader | undefined;
   };
