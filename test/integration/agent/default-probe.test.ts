@@ -51,13 +51,13 @@ async function serve() {
 
 test('it is STARTING until its first response, and DOWN when its port closes later', async () => {
   await agent.start(define(), SETTINGS);
-  await poll().toBe('STARTING: connection refused');
+  await poll().toMatch(/^STARTING: connection refused/);
   await agent.reload(define({ weight: '5' }));
   expect(await read()).toMatch(/^STARTING/);
   const server = await serve();
   await poll().toBe('UP: the server responds');
   server.close();
-  await poll().toBe('DOWN: connection refused');
+  await poll().toMatch(/^DOWN: connection refused/);
   await agent.reload(define());
   expect(await read()).toMatch(/^DOWN/);
 });
@@ -67,7 +67,7 @@ test('it is STARTING again when its ID moves to a port that is closed', async ()
   await agent.start(define(), SETTINGS);
   await poll().toMatch(/^UP/);
   await agent.reload(define({ port: `${await findClosedPort()}` }));
-  await poll().toBe('STARTING: connection refused');
+  await poll().toMatch(/^STARTING: connection refused/);
 });
 
 test('it stays UP when the agent restarts and it gains the probe, as in an upgrade', async () => {

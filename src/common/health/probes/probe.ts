@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import type { HostPort } from '../../lib/net/address.js';
+import { formatHostPort, type HostPort } from '../../lib/net/address.js';
 import { findResourceLimitHint } from '../../model/error-classification.js';
 import type { CheckResult, ProbeTarget } from '../../model/health-check.js';
 import { abandonOnAbort, type Check, runCheck } from '../check-loop.js';
@@ -47,7 +47,14 @@ export function createDefaultProbe(target: DefaultTarget, memory: ProbeMemory): 
   const probe =
     memory.probe?.target.host === target.host ? memory.probe : new ResponseProbe(target);
   memory.probe = probe;
-  return withFailureResults((signal) => probe.run(signal));
+  const check = withFailureResults((signal) => probe.run(signal));
+  // Nobody has configured this check, so a failure says what it has tried.
+  return async (signal) => {
+    const result = await check(signal);
+    if (result.status === 'passing') return result;
+    const endpoint = formatHostPort(target.host, target.port);
+    return { ...result, output: `${result.output} (the default probe of ${endpoint})` };
+  };
 }
 
 /** Turns the errors of connections into critical results. */

@@ -105,7 +105,8 @@ test.for([
 test('a closed port fails at once, and passes with its next server', async () => {
   const port = await findClosedPort();
   const run = createRunner(port);
-  expect(await run()).toMatchObject({ ...REFUSED, output: 'connection refused' });
+  const output = `connection refused (the default probe of 127.0.0.1:${port})`;
+  expect(await run()).toMatchObject({ ...REFUSED, output });
   await listen(createHttpServer(), port);
   await expectToPass(run);
 });
