@@ -9,7 +9,7 @@ export type Tree = {
   readonly Set: Method<SetRequest, SetResponse>;
   /** Deletes a node, or a whole subtree if `recursive` is set. */
   readonly Delete: Method<DeleteRequest, DeleteResponse>;
-  /** Returns a node's data and metadata. Fails with NO_NODE if the node does not exist. */
+  /** Returns a node's data and metadata. The response lacks `node` if the node does not exist. */
   readonly Get: Method<GetRequest, GetResponse>;
   /** Lists a node's children by name, or its whole subtree, with pagination. */
   readonly List: Method<ListRequest, ListResponse>;

@@ -50,7 +50,7 @@ async function checkOutcomes({ program, language }: Workload, done: AbortSignal)
   }
   const { nodes } = await program.call('list', { path });
   for (const [i, error] of outcomes.entries()) {
-    const allowed = error === undefined ? [1] : error.maybeApplied ? [0, 1] : [0];
+    const allowed = error === undefined ? [1] : error.outcome === 'not-applied' ? [0] : [0, 1];
     const count = nodes.filter(({ data }: Fields) => data === `${i}`).length;
     expect(allowed, `write ${i} (${error?.message}) was applied ${count} times`).toContain(count);
   }
@@ -109,7 +109,7 @@ test.concurrent('without a quorum, caches stay and say so, and all work stops', 
     const { code } = await program.fail('put', { path: `${path}2`, data: '', timeoutMs: 2_000 });
     expect(['NO_QUORUM', 'TIMEOUT', 'UNAVAILABLE']).toContain(code);
     expect(await program.fail('get', { path, timeoutMs: 1_000 })).toMatchObject({
-      maybeApplied: false,
+      outcome: 'not-applied',
     });
     await Promise.all([lock.until('lost'), node.until('lost')]);
     await eventually(() => expect(listRunningKeys(share)).toEqual([]));
@@ -227,7 +227,7 @@ test.concurrent('without any member, a write fails as not applied', async (conte
   const endpoints = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   await forEach(await startPrograms(context, { endpoints }), async (program) => {
     const failure = await program.fail('put', { path: '/a', data: '', timeoutMs: 1_000 });
-    expect(failure).toMatchObject({ code: 'UNAVAILABLE', maybeApplied: false });
+    expect(failure).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
     await program.fail('register', { service: 'web', timeoutMs: 1_000 });
     await program.end();
   });

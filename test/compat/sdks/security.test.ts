@@ -90,7 +90,7 @@ test.concurrent('a revoked token is logged, and its successor is picked up', asy
     await eventually(() => expect(program.stderr).toMatch(/token|UNAUTHENTICATED/i));
     expect(await program.fail('put', { path, data: '' })).toMatchObject({
       code: 'UNAUTHENTICATED',
-      maybeApplied: false,
+      outcome: 'not-applied',
     });
     await lock.until('lost');
     await eventually(async () => expect((await view.call('instances')).stale).toBe(true));
@@ -155,7 +155,7 @@ test.concurrent('a member of an unknown CA is refused until the file names it', 
   const write = { path: '/a', data: '', timeoutMs: 2_000 };
   await forEach(programs, async (program) => {
     const failure = await program.fail('put', write);
-    expect(failure).toMatchObject({ code: 'UNAVAILABLE', maybeApplied: false });
+    expect(failure).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
     expect(failure.message).toMatch(/certificate|TLS|SSL/i);
   });
   replaceFile(file('trusted.crt'), readFileSync(file('ca.crt'), 'utf8'));

@@ -2,6 +2,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { onTestFinished } from 'vitest';
+import { HoldKind } from '../../../src/common/gen/index.js';
 import type { Method } from '../../../src/common/rpc/message-types.js';
 import { loadSchema } from '../../../src/common/rpc/protobuf-schema.js';
 import {
@@ -33,6 +34,10 @@ const NEUTRAL_FIELDS = [
   'label',
   'problems',
   'refusedService',
+  'hostname',
+  'worker',
+  'listenAddress',
+  'routeAddress',
 ];
 
 function getFieldValues(target: Target): Record<string, unknown> {
@@ -150,6 +155,13 @@ export function listRpcs({ harness }: IsolationCluster, token: string): Operatio
                 isHostMaintenance: false,
               }),
             },
+            ...(name === 'Hold'
+              ? [false, true].map((sequential) => ({
+                  ...buildMessage(requestType, target),
+                  kind: HoldKind.NODE,
+                  sequential,
+                }))
+              : []),
           ],
           (message) => {
             if (!responseStream) return toResult(harness.call(methods[name]!, message, headers));

@@ -32,7 +32,7 @@ const isStale = ({ state }) => state !== 'LIVE' && state !== 'CONFIRMED_EMPTY';
 function toError(error) {
   const found = [error, error.cause].find((it) => isRollcallError(it));
   const { code = 'OTHER', reason = '', outcome } = found ?? {};
-  return { code, reason, maybeApplied: outcome === 'unknown', message: error.message };
+  return { code, reason, outcome, message: error.message };
 }
 
 /** Runs `work` until its handle is closed. */

@@ -105,7 +105,7 @@ export class SdkProgram {
   fail(op: string, args: Fields = {}): Promise<Fields> {
     return this.call(op, args).then(
       (result) => expect.unreachable(`${op} has succeeded: ${JSON.stringify(result)}`),
-      ({ code, reason, maybeApplied, message }) => ({ code, reason, maybeApplied, message }),
+      ({ code, reason, outcome, message }) => ({ code, reason, outcome, message }),
     );
   }
 

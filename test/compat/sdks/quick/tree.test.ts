@@ -13,7 +13,7 @@ scenario('values are written, compared and deleted, with typed errors', async (i
   const { program, client } = it;
   const path = `${it.path}/deep/flag`;
   const expectRejection = async (op: string, args: Fields, code: string) =>
-    expect(await program.fail(op, args)).toMatchObject({ code, maybeApplied: false });
+    expect(await program.fail(op, args)).toMatchObject({ code, outcome: 'not-applied' });
   expect(await program.call('get', { path })).toEqual({ node: null });
   expect(await program.call('put', { path, data: 'é' })).toEqual({ version: 0 });
   expect(await program.call('get', { path })).toEqual({ node: { path, data: 'é', version: 0 } });
