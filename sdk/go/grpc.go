@@ -132,6 +132,7 @@ func (b *channelBalancer) UpdateClientConnState(state grpcbalancer.ClientConnSta
 func (b *channelBalancer) connect(address resolver.Address) *subConn {
 	s := &subConn{preferredUntil: time.Now().Add(connectTimeout)}
 	var err error
+	//lint:ignore SA1019 Only passing several addresses is deprecated.
 	s.SubConn, err = b.conn.NewSubConn([]resolver.Address{address}, grpcbalancer.NewSubConnOptions{
 		StateListener: func(state grpcbalancer.SubConnState) { b.setState(s, state) },
 	})

@@ -75,8 +75,6 @@ func listen(t *testing.T) net.Listener {
 	return listener
 }
 
-func getPort(listener net.Listener) int { return listener.Addr().(*net.TCPAddr).Port }
-
 // closedListener returns a listener whose port refuses connections.
 func closedListener(t *testing.T) net.Listener {
 	listener := listen(t)

@@ -27,9 +27,9 @@ type lease struct {
 	// send asks for a message, apart from the renewals.
 	send chan struct{}
 	// expires is the time of readClock until which the client may rely on its place.
-	expires   atomic.Int64
-	timer     *time.Timer
-	isLeaving atomic.Bool
+	expires              atomic.Int64
+	timer                *time.Timer
+	wasOpened, isLeaving atomic.Bool
 	// onExpired is called whenever check finds that the lease has ended.
 	onExpired func()
 
@@ -115,6 +115,7 @@ func keepLease[R any, P response[R]](ctx context.Context, l *lease, handle func(
 }
 
 func (l *lease) sendRequests(ctx context.Context, stream grpc.ClientStream) {
+	l.wasOpened.Store(true)
 	renewals := time.Tick(l.timeout / 5)
 	for isFirst := true; ; isFirst = false {
 		request := &pb.LeaseRequest{Renewal: uint64(readClock().Microseconds()), Leave: l.isLeaving.Load()}
@@ -137,7 +138,11 @@ func (l *lease) sendRequests(ctx context.Context, stream grpc.ClientStream) {
 func (l *lease) leave(cancel func()) {
 	l.isLeaving.Store(true)
 	wake(l.send)
-	time.AfterFunc(min(l.timeout, callTimeout), cancel)
+	if l.wasOpened.Load() {
+		time.AfterFunc(min(l.timeout, callTimeout), cancel)
+	} else {
+		cancel()
+	}
 }
 
 // leaveLost gives up a place whose stream has ended, so that its successor need not wait.

@@ -146,6 +146,10 @@ func (c *Client) newHeld(ctx context.Context, request *pb.HoldRequest, options L
 	}
 	l.open = func(ctx context.Context, api pb.CoordinationClient) (grpc.ClientStream, error) { return api.Hold(ctx) }
 	l.build = func(lease *pb.LeaseRequest, isFirst bool) proto.Message {
+		if request.Kind == pb.HoldKind_HOLD_KIND_NODE && h.Context().Err() != nil {
+			lease.Leave = true // A new stream would otherwise create the lost node again.
+			l.isLeaving.Store(true)
+		}
 		if !isFirst {
 			return &pb.HoldRequest{Lease: lease}
 		}
