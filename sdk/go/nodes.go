@@ -30,6 +30,9 @@ func fromNodeMessage(n *pb.Node) Node { return newNode(n.GetPath(), n.GetData(),
 func (c *Client) Get(ctx context.Context, path string) (Node, error) {
 	var response pb.GetResponse
 	err := c.call(ctx, read, pb.Tree_Get_FullMethodName, &pb.GetRequest{Path: path}, &response)
+	if err == nil && response.Node == nil {
+		err = newError(ErrNoNode, "there is no node %s", path)
+	}
 	return fromNodeMessage(response.Node), asError(err)
 }
 
