@@ -1,0 +1,164 @@
+"""The lifetime of a client: its lazy start, its close, a fork and the exit of the interpreter."""
+
+import asyncio
+import atexit
+import contextlib
+import os
+import threading
+import time
+import weakref
+
+from ..errors import ClosedError, RollcallError
+from .config import Config
+from .connection import Connection
+from .runtime import Flag, Notifier, Runtime
+
+
+class Resource:
+    """Something that runs in the background until it or its client is closed."""
+
+    close_phase = 0
+    """A client closes the resources of phase 0 first, because their work may use the others."""
+
+    def __init__(self, engine: Engine) -> None:
+        self.engine = engine
+        self.runtime = engine.runtime
+        self.connection = engine.connection
+        self.error: RollcallError | None = None
+        """Why the resource has ended, unless it was closed."""
+        self.ended = Flag()
+        self._changed = Notifier()
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        """Starts `_run`, from any thread."""
+        if self.engine.is_closing:
+            raise ClosedError("the client is closed")
+        self.runtime.post(self._start)
+
+    async def close(self, closer: object = None) -> None:
+        """Ends the resource. `closer` is the thread or task that waits for this."""
+        self._cancel()
+
+    def close_soon(self) -> None:
+        """Closes the resource in the background, from any thread or a finalizer."""
+        self.runtime.post(lambda: self.runtime.is_stopped or self.runtime.spawn(self.close()))
+
+    async def _run(self) -> None:
+        raise NotImplementedError
+
+    def _start(self) -> None:
+        if self.engine.is_closing:
+            return self._finish()
+        self.engine.resources.add(self)
+        self._task = self.runtime.spawn(self._run())
+        self._task.add_done_callback(lambda _: self._finish())
+
+    def _cancel(self) -> None:
+        if self._task:
+            self._task.cancel()
+
+    def _finish(self) -> None:
+        self.engine.resources.discard(self)
+        self.ended.set()
+        self._changed.notify()
+
+
+class Engine:
+    """The running parts of a client in one process."""
+
+    def __init__(self, config: Config) -> None:
+        self.runtime = Runtime()
+        self.connection = Connection(self.runtime, config)
+        self.resources: set[Resource] = set()
+        self.is_closing = False
+        self.is_closed = Flag()
+        self.runtime.post(lambda: self.runtime.spawn(self.connection.run()))
+
+    def get_deadline(self, timeout: float | None) -> float:
+        return time.monotonic() + (self.connection.config.timeout if timeout is None else timeout)
+
+    def close_soon(self, closer: object) -> None:
+        """Starts the close from any thread. It goes on even if the caller is interrupted."""
+        self.runtime.post(lambda: self._begin_close(closer))
+
+    def _begin_close(self, closer: object) -> None:
+        if not self.is_closing:
+            self.is_closing = True
+            self.runtime.spawn(self._close(closer))
+
+    async def _close(self, closer: object) -> None:
+        try:
+            for phase in (0, 1):
+                resources = [each for each in self.resources if each.close_phase == phase]
+                await asyncio.gather(*(each.close(closer) for each in resources))
+            await self.connection.flush()
+        finally:
+            self.runtime.stop()
+            self.is_closed.set()
+
+
+class Core:
+    """The part of a client that a fork preserves. It starts an engine in each process on demand."""
+
+    def __init__(self, config: Config) -> None:
+        self.config = config
+        self._engine: Engine | None = None
+        self._is_closed = False
+        self.lock = threading.RLock()
+        _cores.add(self)
+
+    def get_engine(self) -> Engine:
+        with self.lock:
+            if self._engine is None:
+                if self._is_closed:
+                    raise ClosedError("the client is closed")
+                self._engine = Engine(self.config)
+                _running.add(self)
+            return self._engine
+
+    def close_soon(self, closer: object) -> Engine | None:
+        with self.lock:
+            self._is_closed = True
+        if engine := self._engine:
+            engine.is_closed.listeners.add(lambda: _running.discard(self))
+            engine.close_soon(closer)
+        return engine
+
+    def reset_after_fork(self) -> None:
+        self.lock = threading.RLock()
+        if self._engine:
+            self._engine.runtime.is_inherited = True
+            _inherited.append(self._engine)
+            self._engine = None
+
+
+_cores: weakref.WeakSet[Core] = weakref.WeakSet()
+_running: set[Core] = set()
+# A child retains its parent's engines, because their finalizers would act on shared sockets.
+_inherited: list[Engine] = []
+_is_forked = False
+
+
+def is_forked() -> bool:
+    return _is_forked
+
+
+def _reset_after_fork() -> None:
+    global _is_forked
+    _is_forked = True
+    _running.clear()
+    for core in _cores:
+        core.reset_after_fork()
+
+
+@atexit.register
+def _close_all() -> None:
+    engines = [core.close_soon(threading.current_thread()) for core in _running.copy()]
+    with contextlib.suppress(KeyboardInterrupt):
+        for engine in filter(None, engines):
+            engine.runtime.join()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_reset_after_fork)
