@@ -175,6 +175,7 @@ class Program:
                 )
                 responses.append({"status": response.status_code, "body": response.text})
             except (httpx.HTTPError, rollcall.RollcallError) as error:
+                logging.warning("a call has failed: %r", error)
                 responses.append({"error": encode_error(error)["code"]})
         return {"responses": responses}
 

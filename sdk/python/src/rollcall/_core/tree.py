@@ -41,13 +41,13 @@ class Tree:
 
     async def get(self, path: str) -> Node | None:
         request = pb.GetRequest(path=path)
-        try:
+        with contextlib.suppress(NoNodeError):
             response = await self._call(
                 "Tree/Get", request, pb.GetResponse, self._deadline, is_write=False
             )
-        except NoNodeError:
-            return None
-        return _parse_node(response.node.path, response.node.data, response.node.stat)
+            if response.HasField("node"):
+                return _parse_node(response.node.path, response.node.data, response.node.stat)
+        return None
 
     async def put(self, path: str, data: str | bytes, version: int | None) -> Node:
         request = pb.SetRequest(path=path, data=encode_data(data), version=version)
