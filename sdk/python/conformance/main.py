@@ -65,11 +65,11 @@ def encode_event(event):
 def encode_error(error):
     cause = error if isinstance(error, rollcall.RollcallError) else error.__cause__
     if not isinstance(cause, rollcall.RollcallError):
-        return {"code": "OTHER", "reason": "", "maybeApplied": False, "message": repr(error)}
+        return {"code": "OTHER", "reason": "", "outcome": "unknown", "message": repr(error)}
     return {
         "code": cause.code,
         "reason": cause.reason,
-        "maybeApplied": cause.maybe_applied,
+        "outcome": cause.outcome,
         "message": str(cause),
     }
 
@@ -161,6 +161,8 @@ class Program:
         discovery, port_name, ca = self.objects[handle], rest.get("port_name", ""), rest.get("ca")
         if (handle, port_name, ca) not in self.http_clients:
             verify = ssl.create_default_context(cafile=ca)
+            # The suite's certificates lack the key identifiers that Python demands by default.
+            verify.verify_flags &= ~ssl.VERIFY_X509_STRICT
             transport = discovery.transport(port_name=port_name, verify=verify)
             self.http_clients[handle, port_name, ca] = httpx.Client(transport=transport)
         responses = []

@@ -1,6 +1,6 @@
 """The errors of the SDK. Match on the class or on `code`, because messages can change."""
 
-from typing import ClassVar
+from typing import ClassVar, Literal
 
 
 class RollcallError(Exception):
@@ -10,7 +10,7 @@ class RollcallError(Exception):
         code: The stable error code, such as "NOT_EMPTY".
         reason: Refines the code, such as "TOKEN_EXPIRED". Empty for most errors.
         retryable: Whether the same request can succeed later.
-        maybe_applied: Whether the change may have been applied, or may still be.
+        outcome: "unknown" if the change may have been applied or may still be, else "not-applied".
         retry_after: The seconds that the member asks the client to wait.
     """
 
@@ -23,14 +23,14 @@ class RollcallError(Exception):
         code: str = "",
         reason: str = "",
         retryable: bool = False,
-        maybe_applied: bool = False,
+        outcome: Literal["not-applied", "unknown"] = "not-applied",
         retry_after: float = 0,
     ) -> None:
         super().__init__(message)
         self.code = code or self.default_code
         self.reason = reason
         self.retryable = retryable
-        self.maybe_applied = maybe_applied
+        self.outcome = outcome
         self.retry_after = retry_after
 
 

@@ -100,14 +100,14 @@ class Connection:
                     raise self.create_timeout_error(f"send {method}")
                 return await channel.call(method, request, response, timeout, is_write=is_write)
             except asyncio.CancelledError:
-                if self.runtime.is_stopped:
-                    raise ClosedError("the client is closed", maybe_applied=is_write) from None
+                if self.runtime.is_stopped and is_write:
+                    raise ClosedError("the client is closed", outcome="unknown") from None
                 raise
             except RollcallError as error:
                 if error.code == "UNAVAILABLE":
                     self.report_failure(channel, error)
                 delay = max(error.retry_after, backoff.take_delay())
-                if not error.retryable or error.maybe_applied:
+                if not error.retryable or error.outcome == "unknown":
                     raise
                 if time.monotonic() + delay >= deadline:
                     raise

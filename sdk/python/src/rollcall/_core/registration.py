@@ -168,7 +168,7 @@ class Registration(Resource):
         if not is_done():
             error = copy.copy(self._rejection) or self.connection.create_timeout_error(action)
             # An update is retained, and sent when a member is available again.
-            error.maybe_applied = is_update
+            error.outcome = "unknown" if is_update else "not-applied"
             raise error
 
     def _get_state(self) -> pb.InstanceState:

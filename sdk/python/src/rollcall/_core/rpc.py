@@ -213,16 +213,17 @@ def _to_error(call: Any, endpoint: str, *, is_write: bool) -> RollcallError:
         f"the call to {endpoint} failed: {call.details()}",
         code=code,
         retryable=code in ("TIMEOUT", "UNAVAILABLE"),
-        maybe_applied=is_write,
+        outcome="unknown" if is_write else "not-applied",
     )
 
 
 def _parse_error(detail: errors_pb2.ErrorDetail, *, is_write: bool) -> RollcallError:
+    is_unknown = is_write and detail.outcome != errors_pb2.FAILURE_OUTCOME_NOT_APPLIED
     return get_error_class(detail.code)(
         f"{detail.message}; {detail.hint}" if detail.hint else detail.message,
         code=detail.code,
         reason=detail.reason,
         retryable=detail.retryable,
-        maybe_applied=is_write and detail.outcome != errors_pb2.FAILURE_OUTCOME_NOT_APPLIED,
+        outcome="unknown" if is_unknown else "not-applied",
         retry_after=detail.retry_after_ms / 1000,
     )
