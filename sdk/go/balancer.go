@@ -25,8 +25,8 @@ const oldSide, newSide = 0, 1
 
 type splitKey struct{}
 
-// WithKey returns a context whose HTTP and gRPC calls stay on one side of a traffic split. A key, such
-// as a user's ID, selects the same side in every SDK.
+// WithKey returns a context whose HTTP and gRPC calls stay on one side of a traffic split. A key,
+// such as a user's ID, selects the same side in every SDK.
 func WithKey(ctx context.Context, key string) context.Context {
 	return context.WithValue(ctx, splitKey{}, key)
 }
@@ -118,7 +118,8 @@ func (b *balancer) label(instance *Instance) (stage string, isNew bool) {
 	return stage, isNew
 }
 
-// chooseSide decides by the key of ctx, or else by weight, so that load does not distort the shares.
+// chooseSide decides by the key of ctx, or else by weight, so that load does not distort the
+// shares.
 func (b *balancer) chooseSide(ctx context.Context) int {
 	if b.sides[newSide].total == 0 {
 		return oldSide
@@ -133,8 +134,8 @@ func (b *balancer) chooseSide(ctx context.Context) int {
 	return oldSide
 }
 
-// pick returns an endpoint of a side, or nil if isUsable accepts none. An idle first sample wins, so
-// calls that do not overlap follow the weights.
+// pick returns an endpoint of a side, or nil if isUsable accepts none. An idle first sample wins,
+// so calls that do not overlap follow the weights.
 func (b *balancer) pick(side int, isUsable func(*endpoint) bool) *endpoint {
 	set := &b.sides[side]
 	first := set.sample(isUsable)

@@ -59,7 +59,8 @@ func (k *cache) awaitState(ctx context.Context, isMet func() bool) *Error {
 	}
 }
 
-// awaitLoad waits for the first data, or closes the cache. A timeout names the member's failure, if that is the cause.
+// awaitLoad waits for the first data, or closes the cache. A timeout names the member's failure, if
+// that is the cause.
 func (k *cache) awaitLoad(ctx context.Context, c *Client) *Error {
 	ctx, cancel := withDefaultTimeout(ctx, loadTimeout)
 	defer cancel()

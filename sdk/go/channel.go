@@ -6,19 +6,23 @@ import (
 	"errors"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 )
 
+var processStart = time.Now()
+
 // A channel is a gRPC connection to one member. It is opened by its first call.
 type channel struct {
 	*grpc.ClientConn
-	// traffic counts the bytes in both directions, which tell a slow link from a hung member.
-	traffic  atomic.Int64
-	socket   atomic.Pointer[net.TCPConn]
-	tlsError atomic.Pointer[error]
+	// These tell a slow link from a hung member: the bytes in both directions, and the time since
+	// processStart at which the last ones arrived.
+	traffic, lastRead atomic.Int64
+	socket            atomic.Pointer[net.TCPConn]
+	tlsError          atomic.Pointer[error]
 }
 
 func (c *Client) newChannel(endpoint string) *channel {
@@ -34,7 +38,7 @@ func (c *Client) newChannel(endpoint string) *channel {
 			return nil, err
 		}
 		ch.socket.Store(conn.(*net.TCPConn))
-		return countingConn{conn, &ch.traffic}, nil
+		return countingConn{conn, ch}, nil
 	}
 	ch.ClientConn, _ = grpc.NewClient("passthrough:///member", grpc.WithAuthority(endpoint),
 		grpc.WithContextDialer(dial), grpc.WithTransportCredentials(transport),
@@ -81,13 +85,17 @@ func (t recordingTLS) ClientHandshake(ctx context.Context, authority string, raw
 
 type countingConn struct {
 	net.Conn
-	bytes *atomic.Int64
+	channel *channel
 }
 
-func (c countingConn) Read(buffer []byte) (int, error)  { return c.count(c.Conn.Read(buffer)) }
-func (c countingConn) Write(buffer []byte) (int, error) { return c.count(c.Conn.Write(buffer)) }
-
-func (c countingConn) count(n int, err error) (int, error) {
-	c.bytes.Add(int64(n))
+func (c countingConn) Read(buffer []byte) (int, error) {
+	n, err := c.Conn.Read(buffer)
+	c.channel.traffic.Add(int64(n))
+	c.channel.lastRead.Store(int64(time.Since(processStart)))
 	return n, err
+}
+
+func (c countingConn) Write(buffer []byte) (int, error) {
+	c.channel.traffic.Add(int64(len(buffer)))
+	return c.Conn.Write(buffer)
 }

@@ -1,5 +1,5 @@
-// Package rollcall is the Go SDK of Rollcall. It registers servers, discovers and balances services,
-// reads and watches values, and holds locks and the keys of groups.
+// Package rollcall is the Go SDK of Rollcall. It registers servers, discovers and balances
+// services, reads and watches values, and holds locks and the keys of groups.
 //
 // The members make every decision about routing, health and ownership. This package holds streams
 // to them, reconnects, and picks instances. All types are safe for concurrent use, and every

@@ -121,7 +121,7 @@ func TestClientLifetime(t *testing.T) {
 			client := (&rollcalltest.Cluster{Endpoint: endpoint}).Connect(t)
 			short := func() context.Context { return withTimeout(t, 30*time.Millisecond) }
 			_, err := client.Put(short(), "/a", nil)
-			expectEqual(t, expectError(t, err, rollcall.ErrUnavailable).MayBeApplied, false)
+			expectEqual(t, expectError(t, err, rollcall.ErrUnavailable).OutcomeUnknown, false)
 			expectError(t, err, context.DeadlineExceeded)
 			_, err = client.Discover(short(), "a", nil)
 			expectError(t, err, rollcall.ErrUnavailable)

@@ -4,7 +4,5 @@ package rollcall
 
 import "time"
 
-var clockStart = time.Now().Add(-time.Second)
-
 // readClock returns a positive monotonic time.
-func readClock() time.Duration { return time.Since(clockStart) }
+func readClock() time.Duration { return time.Since(processStart) + time.Second }

@@ -70,8 +70,8 @@ func withDefaultTimeout(ctx context.Context, d time.Duration) (context.Context, 
 	return context.WithTimeout(ctx, d)
 }
 
-// callRecovering runs a function of the program and turns a panic into an error, because the program
-// cannot recover on a goroutine that it has not started.
+// callRecovering runs a function of the program and turns a panic into an error, because the
+// program cannot recover on a goroutine that it has not started.
 func callRecovering(fn func() error, c *Client) (err error) {
 	defer func() {
 		if value := recover(); value != nil {

@@ -130,7 +130,8 @@ func (s *security) readTLS() (*tls.Config, error) {
 	return config, cmp.Or(certErr, keyErr, err)
 }
 
-// pemPadding matches what the other Rollcall programs accept in PEM files and encoding/pem does not.
+// pemPadding matches what the other Rollcall programs accept in PEM files and encoding/pem does
+// not.
 var pemPadding = regexp.MustCompile(`(^\x{feff}?|\r\n?|\n)[ \t]*`)
 
 // readPEM takes PEM text or the path of a file.

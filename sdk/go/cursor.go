@@ -103,8 +103,8 @@ func (c *cursor) isFinal(err *Error) bool {
 	return err.Code == ErrInvalidArgument
 }
 
-// iterate adapts a watch to an iterator. The watch runs on the goroutine of the loop, so a loop that
-// blocks stops only its own stream, and one that breaks or panics leaves nothing behind.
+// iterate adapts a watch to an iterator. The watch runs on the goroutine of the loop, so a loop
+// that blocks stops only its own stream, and one that breaks or panics leaves nothing behind.
 func iterate[E any](ctx context.Context, watch func(ctx context.Context, emit func(E)) *Error) iter.Seq2[E, error] {
 	return func(yield func(E, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)

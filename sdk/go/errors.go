@@ -54,8 +54,8 @@ type Error struct {
 	Hint string
 	// Retryable is true if the same call can succeed later without any other change.
 	Retryable bool
-	// MayBeApplied is true if the change may have taken effect, or may still do so.
-	MayBeApplied bool
+	// OutcomeUnknown is true if the change may have taken effect, or may still do so.
+	OutcomeUnknown bool
 
 	retryAfter time.Duration
 	cause      error
@@ -105,7 +105,7 @@ func newContextError(ctx context.Context, last *Error) *Error {
 	if errors.Is(cause, context.DeadlineExceeded) || ctx.Err() == context.DeadlineExceeded {
 		if err = newError(ErrTimeout, "%v", cause); last != nil {
 			*err = *last
-			err.MayBeApplied = false
+			err.OutcomeUnknown = false
 		}
 	}
 	err.cause = errors.Join(ctx.Err(), cause, err.cause)
@@ -143,7 +143,7 @@ func parseError(cause error, trailer metadata.MD) *Error {
 		code = "TOO_LARGE"
 	}
 	err := newError(code, "%s", status.Convert(cause).Message())
-	err.MayBeApplied, err.cause = code == ErrUnavailable || code == ErrTimeout, cause
+	err.OutcomeUnknown, err.cause = code == ErrUnavailable || code == ErrTimeout, cause
 	if code == ErrUnimplemented {
 		err.Hint = upgradeHint
 	}
@@ -154,13 +154,13 @@ const upgradeHint = "this SDK needs members newer than release 0.2, so upgrade t
 
 func fromErrorDetail(detail *pb.ErrorDetail) *Error {
 	return &Error{
-		Code:         Code(detail.Code),
-		Message:      detail.Message,
-		Reason:       detail.Reason,
-		Hint:         detail.Hint,
-		Retryable:    detail.Retryable,
-		MayBeApplied: detail.Outcome != pb.FailureOutcome_FAILURE_OUTCOME_NOT_APPLIED,
-		retryAfter:   milliseconds(detail.RetryAfterMs),
+		Code:           Code(detail.Code),
+		Message:        detail.Message,
+		Reason:         detail.Reason,
+		Hint:           detail.Hint,
+		Retryable:      detail.Retryable,
+		OutcomeUnknown: detail.Outcome != pb.FailureOutcome_FAILURE_OUTCOME_NOT_APPLIED,
+		retryAfter:     milliseconds(detail.RetryAfterMs),
 	}
 }
 

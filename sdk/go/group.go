@@ -21,8 +21,8 @@ type OwnedKey struct {
 type GroupOptions struct {
 	// Value is what the other participants see, such as an address.
 	Value []byte
-	// LeaseTimeout is how long the keys stay with a client that has crashed or is cut off, from 2 s to
-	// 10 min. Default: 10 s.
+	// LeaseTimeout is how long the keys stay with a client that has crashed or is cut off, from 2 s
+	// to 10 min. Default: 10 s.
 	LeaseTimeout time.Duration
 }
 
@@ -41,16 +41,17 @@ type Group struct {
 	mu      sync.Mutex
 	offer   *pb.KeyOffer
 	current *participant
-	// lastRuns has the newest run of each key that has not returned, also from an earlier participant.
+	// lastRuns has the newest run of each key that has not returned, also from an earlier
+	// participant.
 	lastRuns map[string]*keyRun
 }
 
-// Share joins a group, and calls work on a goroutine of its own for each key that the cluster assigns
-// to this process. It returns once it has joined, and takes part until ctx ends or the group or the
-// client is closed.
+// Share joins a group, and calls work on a goroutine of its own for each key that the cluster
+// assigns to this process. It returns once it has joined, and takes part until ctx ends or the
+// group or the client is closed.
 //
-// work must return when its context ends, because its key moves only then. If it returns nil earlier,
-// it keeps the key. If it fails or panics earlier, it is called again after a delay.
+// work must return when its context ends, because its key moves only then. If it returns nil
+// earlier, it keeps the key. If it fails or panics earlier, it is called again after a delay.
 func (c *Client) Share(ctx context.Context, path string, keys []string, work func(context.Context, OwnedKey) error, options *GroupOptions) (*Group, error) {
 	g := &Group{client: c, path: path, options: orZero(options), work: work, lastRuns: map[string]*keyRun{}}
 	g.joined, g.done, g.options.Value = make(chan struct{}), make(chan struct{}), slices.Clone(g.options.Value)
@@ -75,8 +76,8 @@ func (c *Client) Share(ctx context.Context, path string, keys []string, work fun
 	}
 }
 
-// SetKeys replaces the keys that this process is willing to own. Those in both lists keep running. A
-// list that the cluster rejects ends the group, with that error from [Group.Wait].
+// SetKeys replaces the keys that this process is willing to own. Those in both lists keep running.
+// A list that the cluster rejects ends the group, with that error from [Group.Wait].
 func (g *Group) SetKeys(keys []string) error {
 	offer := &pb.KeyOffer{Keys: slices.Clone(keys)}
 	if err := validate(offer); err != nil {
@@ -90,15 +91,15 @@ func (g *Group) SetKeys(keys []string) error {
 	return nil
 }
 
-// Wait returns when all work has returned and this process has left the group, or when the client has
-// closed. Its error is nil unless the cluster has ended the group, such as with [ErrDenied].
+// Wait returns when all work has returned and this process has left the group, or when the client
+// has closed. Its error is nil unless the cluster has ended the group, such as with [ErrDenied].
 func (g *Group) Wait() error {
 	<-g.done
 	return asError(g.err)
 }
 
-// Close ends the work on all keys, hands them over, and returns like [Group.Wait]. Do not call it from
-// that work, for which it waits.
+// Close ends the work on all keys, hands them over, and returns like [Group.Wait]. Do not call it
+// from that work, for which it waits.
 func (g *Group) Close() error {
 	g.cancel()
 	return g.Wait()

@@ -20,8 +20,8 @@ const grpcName = "rollcall"
 func init() { grpcbalancer.Register(channelBuilder{}) }
 
 // Resolver returns the option with which grpc.NewClient resolves and balances the target
-// rollcall:///SERVICE, or rollcall:///SERVICE?port=NAME for a named port. With TLS, the certificates
-// must contain the name of the service, unless you set grpc.WithAuthority.
+// rollcall:///SERVICE, or rollcall:///SERVICE?port=NAME for a named port. With TLS, the
+// certificates must contain the name of the service, unless you set grpc.WithAuthority.
 func (c *Client) Resolver() grpc.DialOption { return grpc.WithResolvers(resolverBuilder{c}) }
 
 type resolverBuilder struct{ client *Client }
@@ -43,7 +43,8 @@ func (b resolverBuilder) Build(target resolver.Target, conn resolver.ClientConn,
 	return t, asError(b.client.start(&b.client.background, func() { t.run(b.client, conn) }))
 }
 
-// run passes the addresses to gRPC. It holds no lock meanwhile, and merges the changes that it misses.
+// run passes the addresses to gRPC. It holds no lock meanwhile, and merges the changes that it
+// misses.
 func (t *grpcTarget) run(c *Client, conn resolver.ClientConn) {
 	v := t.view
 	for v.ctx.Err() == nil {
@@ -82,8 +83,8 @@ func (channelBuilder) Build(conn grpcbalancer.ClientConn, _ grpcbalancer.BuildOp
 	return &channelBalancer{conn: conn, subConns: map[string]*subConn{}}
 }
 
-// A channelBalancer keeps a connection to each endpoint, and lets the view pick among those that are
-// ready. It is its own picker.
+// A channelBalancer keeps a connection to each endpoint, and lets the view pick among those that
+// are ready. It is its own picker.
 type channelBalancer struct {
 	conn grpcbalancer.ClientConn
 
@@ -98,7 +99,8 @@ type channelBalancer struct {
 type subConn struct {
 	grpcbalancer.SubConn
 	isReady bool
-	// hasFailed lasts until the connection is ready again, so that calls do not wait for each retry.
+	// hasFailed lasts until the connection is ready again, so that calls do not wait for each
+	// retry.
 	hasFailed bool
 	// Until preferredUntil, a call waits for the connection instead of crossing a split.
 	preferredUntil time.Time

@@ -62,8 +62,8 @@ func (r *Registration) getState() pb.InstanceState {
 	return pb.InstanceState_INSTANCE_STATE_STARTING
 }
 
-// SetReady lets an instance receive traffic that was registered with Starting. If the cluster cannot
-// be reached, it returns an error, and the change is applied as soon as it can.
+// SetReady lets an instance receive traffic that was registered with Starting. If the cluster
+// cannot be reached, it returns an error, and the change is applied as soon as it can.
 func (r *Registration) SetReady(ctx context.Context) error {
 	r.modify(func() { r.isReady = true })
 	return asError(r.update(ctx, r.sendState))
@@ -125,14 +125,14 @@ func (r *Registration) update(ctx context.Context, send func(context.Context) *E
 	}
 	if err != nil && r.streams.Err() == nil && !err.isAny(ErrInvalidArgument, "TOO_LARGE") {
 		err = new(*err)
-		err.MayBeApplied = true
+		err.OutcomeUnknown = true
 		wake(r.reopen)
 	}
 	return err
 }
 
-// invoke makes an RPC about the instance on the connection of its stream, and retries until ctx ends.
-// build runs under r.mu, and returns the current desired value, so a repeat is harmless.
+// invoke makes an RPC about the instance on the connection of its stream, and retries until ctx
+// ends. build runs under r.mu, and returns the current desired value, so a repeat is harmless.
 func (r *Registration) invoke(ctx context.Context, method string, response proto.Message, build func() proto.Message) *Error {
 	select {
 	case r.updating <- struct{}{}:
@@ -159,8 +159,8 @@ func (r *Registration) invoke(ctx context.Context, method string, response proto
 	}
 }
 
-// runProbe runs a check until the drain begins. A probe that ignores its context counts as timed out
-// for as long as it runs, and is not started a second time meanwhile.
+// runProbe runs a check until the drain begins. A probe that ignores its context counts as timed
+// out for as long as it runs, and is not started a second time meanwhile.
 func (r *Registration) runProbe(check Check) {
 	timeout, failures := cmp.Or(check.Timeout, 2*time.Second), 0
 	var running chan error

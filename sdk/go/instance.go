@@ -80,7 +80,8 @@ func newSubscribeRequest(service string, filter *Filter) *pb.SubscribeRequest {
 
 // An InstanceEvent is one step in the history of a service.
 type InstanceEvent struct {
-	// Type is [EventSnapshot], [EventJoin], [EventChange], [EventLeave], [EventStale] or [EventLive].
+	// Type is [EventSnapshot], [EventJoin], [EventChange], [EventLeave], [EventStale] or
+	// [EventLive].
 	Type EventType
 	// Instances is the whole list of a snapshot, in the order of registration.
 	Instances []Instance
@@ -92,10 +93,10 @@ type InstanceEvent struct {
 	More bool
 }
 
-// WatchInstances yields a snapshot of a service, and then every join, change and leave in order, also
-// across failovers. A loop that falls behind gets only the net changes, or a new snapshot, and delays
-// nothing else. An error is the last value: ctx has ended, the client is closed, or the cluster has
-// rejected the watch.
+// WatchInstances yields a snapshot of a service, and then every join, change and leave in order,
+// also across failovers. A loop that falls behind gets only the net changes, or a new snapshot, and
+// delays nothing else. An error is the last value: ctx has ended, the client is closed, or the
+// cluster has rejected the watch.
 func (c *Client) WatchInstances(ctx context.Context, service string, filter *Filter) iter.Seq2[InstanceEvent, error] {
 	return iterate(ctx, func(ctx context.Context, emit func(InstanceEvent)) *Error {
 		request := newSubscribeRequest(service, filter)

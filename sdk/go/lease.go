@@ -52,8 +52,8 @@ func validateLeaseTimeout(timeout time.Duration) *Error {
 	return nil
 }
 
-// extend records a confirmed renewal, whose number is the time at which it was sent, in microseconds.
-// A lease that has run out meanwhile is reported first.
+// extend records a confirmed renewal, whose number is the time at which it was sent, in
+// microseconds. A lease that has run out meanwhile is reported first.
 func (l *lease) extend(confirmed *pb.Lease) {
 	l.check()
 	sent := time.Duration(confirmed.GetRenewal()) * time.Microsecond
@@ -61,7 +61,8 @@ func (l *lease) extend(confirmed *pb.Lease) {
 	l.watchClock()
 }
 
-// watchClock reports the end of the lease. Timers stand still during a suspend, so it sets no long one.
+// watchClock reports the end of the lease. Timers stand still during a suspend, so it sets no long
+// one.
 func (l *lease) watchClock() {
 	if remaining := l.getRemaining(); remaining > 0 {
 		l.timer.Reset(min(remaining, time.Second))
@@ -93,8 +94,8 @@ func (l *lease) isFinal(err *Error) bool {
 	return !err.Retryable && !(hasPlace && err.Code == ErrUnauthenticated) && err.Code != "MOVED"
 }
 
-// keepLease renews a lease until ctx ends or a stream fails for good. It returns nil once the member
-// has confirmed a leave.
+// keepLease renews a lease until ctx ends or a stream fails for good. It returns nil once the
+// member has confirmed a leave.
 func keepLease[R any, P response[R]](ctx context.Context, l *lease, handle func(P) *Error) *Error {
 	var goroutines sync.WaitGroup
 	defer goroutines.Wait()
@@ -153,8 +154,8 @@ func leaveLost[R any, P response[R]](l *lease) *Error {
 	return keepLease(ctx, l, func(P) *Error { return nil })
 }
 
-// A leaseContext checks the clock when it is read. After a pause of the process, the program may run
-// before the timer that ends the context.
+// A leaseContext checks the clock when it is read. After a pause of the process, the program may
+// run before the timer that ends the context.
 type leaseContext struct {
 	context.Context
 	lease *lease

@@ -18,8 +18,8 @@ import (
 type LockOptions struct {
 	// Try fails with [ErrTimeout] and the reason LOCK_HELD instead of waiting behind a holder.
 	Try bool
-	// LeaseTimeout is how long the place outlasts a client that has crashed or is cut off, from 2 s to
-	// 10 min. Default: 10 s.
+	// LeaseTimeout is how long the place outlasts a client that has crashed or is cut off, from 2 s
+	// to 10 min. Default: 10 s.
 	LeaseTimeout time.Duration
 }
 
@@ -44,8 +44,8 @@ type Held struct {
 	err *Error
 }
 
-// Lock waits for a lock until ctx ends. Each call is a contender of its own, also within one client.
-// Once Lock has returned, the end of ctx has no effect.
+// Lock waits for a lock until ctx ends. Each call is a contender of its own, also within one
+// client. Once Lock has returned, the end of ctx has no effect.
 func (c *Client) Lock(ctx context.Context, path string, options *LockOptions) (*Held, error) {
 	return c.hold(ctx, &pb.HoldRequest{Path: path, Kind: pb.HoldKind_HOLD_KIND_LOCK}, orZero(options))
 }
@@ -77,8 +77,8 @@ func (c *Client) Leader(ctx context.Context, path string) (leader Node, err erro
 	return leader, nil
 }
 
-// CreateEphemeral creates a node that is deleted when it is released, the client closes, or its lease
-// ends. It is never created again. Change its data with [Client.CompareAndSet].
+// CreateEphemeral creates a node that is deleted when it is released, the client closes, or its
+// lease ends. It is never created again. Change its data with [Client.CompareAndSet].
 func (c *Client) CreateEphemeral(ctx context.Context, path string, data []byte, options *CreateOptions) (*Held, error) {
 	request := &pb.HoldRequest{Path: path, Kind: pb.HoldKind_HOLD_KIND_NODE, Value: data, Sequential: orZero(options).Sequential}
 	return c.hold(ctx, request, LockOptions{Try: true})
@@ -160,15 +160,15 @@ func (c *Client) newHeld(ctx context.Context, request *pb.HoldRequest, options L
 	return h
 }
 
-// run keeps the place until the work has returned. After a loss it stops renewing, so that a program
-// that never calls Release blocks no other. An ephemeral node has no work to wait for.
+// run keeps the place until the work has returned. After a loss it stops renewing, so that a
+// program that never calls Release blocks no other. An ephemeral node has no work to wait for.
 func (h *Held) run(isNode bool) {
 	defer close(h.done)
 	l, c := h.lease, h.lease.client
 	ctx, cancel := context.WithCancelCause(c.ctx)
 	defer cancel(nil)
 	unconfirmed := newError(ErrUnavailable, "the release is not confirmed, so it may take until the lease ends")
-	unconfirmed.MayBeApplied = true
+	unconfirmed.OutcomeUnknown = true
 	defer context.AfterFunc(h.wanted, func() { l.leave(func() { cancel(unconfirmed) }) })()
 	defer context.AfterFunc(c.closing, func() { h.lose(newClosedError()) })()
 	defer context.AfterFunc(h.ctx, func() {
@@ -218,8 +218,8 @@ func (h *Held) handle(response *pb.HoldResponse) *Error {
 func (h *Held) Context() context.Context { return leaseContext{h.ctx, h.lease} }
 
 // Release gives the place up, and waits up to 5 s for the confirmation. Call it once the work has
-// stopped, also after a loss. It takes no context, so that a cancelled one cannot leave a lock behind.
-// It may be called again, and never affects a later holder.
+// stopped, also after a loss. It takes no context, so that a cancelled one cannot leave a lock
+// behind. It may be called again, and never affects a later holder.
 func (h *Held) Release() error {
 	h.lose(newError(ErrAborted, "%s was released", h.Path))
 	h.release()

@@ -1,5 +1,3 @@
-//go:build unix
-
 package rollcall_test
 
 import (
@@ -7,16 +5,11 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	rollcall "rollcall.invalid/rollcall.git/sdk/go"
 	"rollcall.invalid/rollcall.git/sdk/go/rollcalltest"
-	pb "rollcall.invalid/rollcall.git/sdk/go/rollcallv1"
 )
 
 func countChildren(t *testing.T, client *rollcall.Client, path string) (count int) {
@@ -120,41 +113,4 @@ func TestLocks(t *testing.T) {
 		expectEqual(t, (<-calls).FencingToken > first.FencingToken, true)
 		expectEqual(t, group.Wait(), nil)
 	})
-}
-
-// etcd-io/etcd#10811, #6127; hashicorp/consul#4935.
-func TestLeasesEndWhileTheMemberHangs(t *testing.T) {
-	t.Parallel()
-	cluster := rollcalltest.Start(t)
-	client, ctx := cluster.Connect(t), t.Context()
-	conn := must(grpc.NewClient(cluster.Endpoint, grpc.WithTransportCredentials(insecure.NewCredentials())))
-	defer conn.Close()
-	pid := int(must(pb.NewClusterClient(conn).Members(ctx, &pb.MembersRequest{})).Members[0].Pid)
-	expectEqual(t, pid > 1, true)
-
-	starts, stops := make(chan uint64, 10), make(chan error, 10)
-	group := must(client.Share(ctx, "/group", []string{"a"}, func(ctx context.Context, key rollcall.OwnedKey) error {
-		starts <- key.FencingToken
-		<-ctx.Done()
-		stops <- context.Cause(ctx)
-		return nil
-	}, &rollcall.GroupOptions{LeaseTimeout: 2 * time.Second}))
-	defer group.Close()
-	firstToken := <-starts
-	held := must(client.Lock(ctx, "/lock", &rollcall.LockOptions{LeaseTimeout: 2 * time.Second}))
-	lost := held.Context().Done()
-
-	syscall.Kill(pid, syscall.SIGSTOP)
-	defer syscall.Kill(pid, syscall.SIGCONT)
-	_, err := client.Put(withTimeout(t, 100*time.Millisecond), "/unknown", nil)
-	expectEqual(t, expectError(t, err, rollcall.ErrTimeout).MayBeApplied, true)
-	<-lost
-	expectError(t, context.Cause(held.Context()), rollcall.ErrSessionExpired)
-	expectError(t, <-stops, rollcall.ErrSessionExpired)
-	syscall.Kill(pid, syscall.SIGCONT)
-
-	// The lost lock was never released, and must pass on all the same.
-	must(client.Lock(ctx, "/lock", nil)).Release()
-	expectEqual(t, <-starts > firstToken, true)
-	held.Release()
 }

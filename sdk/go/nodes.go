@@ -25,8 +25,8 @@ func newNode(path string, data []byte, stat *pb.Stat) Node {
 
 func fromNodeMessage(n *pb.Node) Node { return newNode(n.GetPath(), n.GetData(), n.GetStat()) }
 
-// Get reads a node, or fails with [ErrNoNode]. Like all reads, it is linearizable. Like all calls, it
-// has 5 s unless ctx has a deadline.
+// Get reads a node, or fails with [ErrNoNode]. Like all reads, it is linearizable. Like all calls,
+// it has 5 s unless ctx has a deadline.
 func (c *Client) Get(ctx context.Context, path string) (Node, error) {
 	var response pb.GetResponse
 	err := c.call(ctx, read, pb.Tree_Get_FullMethodName, &pb.GetRequest{Path: path}, &response)

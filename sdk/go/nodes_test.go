@@ -18,7 +18,7 @@ func TestNodes(t *testing.T) {
 		node := must(client.Put(ctx, "/cas/a/b", []byte("1")))
 		must(client.CompareAndSet(ctx, node.Path, []byte("2"), node.Version))
 		_, err := client.CompareAndSet(ctx, node.Path, []byte("3"), node.Version)
-		expectEqual(t, expectError(t, err, rollcall.ErrBadVersion).MayBeApplied, false)
+		expectEqual(t, expectError(t, err, rollcall.ErrBadVersion).OutcomeUnknown, false)
 		expectEqual(t, string(must(client.Get(ctx, node.Path)).Data), "2")
 		expectError(t, client.Delete(ctx, "/cas", nil), rollcall.ErrNotEmpty)
 	})
@@ -28,7 +28,7 @@ func TestNodes(t *testing.T) {
 		changed := value.Changed()
 		for _, path := range []string{"/\xff", "relative", ""} {
 			_, err := client.Put(ctx, path, nil)
-			expectEqual(t, expectError(t, err, rollcall.ErrInvalidArgument).MayBeApplied, false)
+			expectEqual(t, expectError(t, err, rollcall.ErrInvalidArgument).OutcomeUnknown, false)
 			_, err = client.Value(ctx, path)
 			expectError(t, err, rollcall.ErrInvalidArgument)
 			_, err = client.Lock(ctx, path, nil)

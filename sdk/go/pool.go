@@ -13,7 +13,8 @@ import (
 const (
 	connectTimeout, tlsHandshakeTimeout = 2 * time.Second, 10 * time.Second
 	idleConnectionsMax                  = 256
-	// Node.js and uvicorn close an idle connection after 5 s, which fails a POST that is just leaving.
+	// Node.js and uvicorn close an idle connection after 5 s, which fails a POST that is just
+	// leaving.
 	idleConnectionTimeout = 4 * time.Second
 )
 
@@ -50,8 +51,8 @@ var (
 	pathParameter = regexp.MustCompile(`;[^/]*`)
 )
 
-// resolve returns the URL of a request at the instance. It resolves ".." before it adds the base path,
-// because other services may share the server under other base paths.
+// resolve returns the URL of a request at the instance. It resolves ".." before it adds the base
+// path, because other services may share the server under other base paths.
 func (p *pool) resolve(requested *url.URL) *url.URL {
 	u := *requested
 	u.Scheme, u.Host = p.base.Scheme, p.base.Host
@@ -66,8 +67,8 @@ func (p *pool) resolve(requested *url.URL) *url.URL {
 	return &u
 }
 
-// rewriteLocation does what a reverse proxy does. A location below the base path becomes a URL of the
-// service, which is balanced again, and any other becomes absolute.
+// rewriteLocation does what a reverse proxy does. A location below the base path becomes a URL of
+// the service, which is balanced again, and any other becomes absolute.
 func (p *pool) rewriteLocation(response *http.Response, sent, requested *url.URL) {
 	location := response.Header["Location"]
 	if len(location) == 0 {

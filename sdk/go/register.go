@@ -76,11 +76,12 @@ type registerStream struct {
 	isRegistered bool
 }
 
-// Register registers the server on listener, and returns once the cluster has confirmed it. listener
-// may be nil if options has a port.
+// Register registers the server on listener, and returns once the cluster has confirmed it.
+// listener may be nil if options has a port.
 //
-// The instance stays registered until ctx ends, or the registration or the client is closed. It then
-// drains, and the server must keep serving until [Registration.Done]. [Registration.Serve] does that.
+// The instance stays registered until ctx ends, or the registration or the client is closed. It
+// then drains, and the server must keep serving until [Registration.Done]. [Registration.Serve]
+// does that.
 func (c *Client) Register(ctx context.Context, service string, listener net.Listener, options *RegisterOptions) (*Registration, error) {
 	r := &Registration{client: c, listener: listener, options: orZero(options), done: make(chan struct{})}
 	r.reopen, r.updating = make(chan struct{}, 1), make(chan struct{}, 1)
@@ -147,8 +148,8 @@ func (r *Registration) run() {
 	}
 }
 
-// keepRegistered opens a stream on each new member. Cancelling a stream deregisters its instance, so
-// the last one that has registered it stays open until another has.
+// keepRegistered opens a stream on each new member. Cancelling a stream deregisters its instance,
+// so the last one that has registered it stays open until another has.
 func (r *Registration) keepRegistered(goroutines *sync.WaitGroup) {
 	var holder *registerStream // r.mu guards it.
 	err := r.client.keepOpen(r.streams, func(memberCtx context.Context, m *member) *Error {

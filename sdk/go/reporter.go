@@ -16,7 +16,8 @@ const (
 	reportInterval = 10 * time.Second
 	// A failure of a split's new version is reported early, so that a rollout can stop.
 	earlyReportDelay, earlyReportInterval = time.Second, 5 * time.Second
-	// Requests that a drain waits for are reported when they change, and repeated before they expire.
+	// Requests that a drain waits for are reported when they change, and repeated before they
+	// expire.
 	activeCheckInterval, activeRepeatInterval = 250 * time.Millisecond, 2 * time.Second
 	// Beyond this many rows, calls are merged by service, which leaves room for those totals.
 	instanceRowsMax = reportRowsMax * 3 / 4
@@ -40,8 +41,8 @@ type callTimes struct {
 	buckets                              [len(bucketBounds) + 1]uint32
 }
 
-// A reporter collects the statistics of balanced calls, for the web UI, rollouts and drains. It sends
-// each call at most once.
+// A reporter collects the statistics of balanced calls, for the web UI, rollouts and drains. It
+// sends each call at most once.
 type reporter struct {
 	mu          sync.Mutex
 	rows        map[reportRow]*callTimes

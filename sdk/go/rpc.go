@@ -43,17 +43,17 @@ func (c *Client) call(ctx context.Context, kind callKind, method string, request
 		} else {
 			attemptCtx, stop := join(ctx, m.ctx)
 			if err = m.data.invoke(attemptCtx, method, request, response); err != nil {
-				err.MayBeApplied = false
+				err.OutcomeUnknown = false
 			}
 			stop()
 		}
 		if err != nil && ctx.Err() != nil && err.cause != nil {
-			mayBeApplied := err.MayBeApplied
+			isUnknown := err.OutcomeUnknown
 			err = newContextError(ctx, nil)
-			err.MayBeApplied = mayBeApplied
+			err.OutcomeUnknown = isUnknown
 			return err
 		}
-		if err == nil || !err.Retryable || err.MayBeApplied {
+		if err == nil || !err.Retryable || err.OutcomeUnknown {
 			return err
 		}
 		if !sleep(ctx, max(err.retryAfter, backoff(failures, backoffMin, backoffMax/4))) {
@@ -71,7 +71,7 @@ func (ch *channel) invoke(ctx context.Context, method string, request, response 
 		return nil
 	}
 	err := parseError(cause, trailer)
-	err.MayBeApplied = err.MayBeApplied && remote.Addr != nil
+	err.OutcomeUnknown = err.OutcomeUnknown && remote.Addr != nil
 	return err
 }
 
@@ -147,7 +147,7 @@ func receive[R any, P response[R]](ctx context.Context, m *member, ch *channel, 
 		return new(*failure)
 	}
 	err := parseError(cause, trailer)
-	if err.MayBeApplied = false; err.Reason == "" {
+	if err.OutcomeUnknown = false; err.Reason == "" {
 		err.Reason = ch.getTLSReason()
 	}
 	if ctx.Err() == nil && cause != io.EOF && err.isAny(ErrUnavailable, ErrNoQuorum, "BEHIND", "CORRUPT") {
@@ -178,12 +178,12 @@ func newSilenceDetector(m *member, ch *channel) *silenceDetector {
 func (d *silenceDetector) start(nextMessageBytes uint32) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.since = time.Now()
+	d.since, d.traffic = time.Now(), d.channel.traffic.Load()
 	d.wait(d.since, silenceTimeout+time.Duration(nextMessageBytes)*time.Second/slowestLinkBytes)
 }
 
 func (d *silenceDetector) wait(now time.Time, timeout time.Duration) {
-	d.due, d.traffic = now.Add(timeout), d.channel.traffic.Load()
+	d.due = now.Add(timeout)
 	d.timer.Reset(timeout)
 }
 
@@ -201,10 +201,14 @@ func (d *silenceDetector) check() {
 	if d.due.IsZero() || now.Before(d.due) {
 		return
 	}
-	wasPaused := now.Sub(d.due) > silenceTimeout/10
-	isBusy := d.channel.traffic.Load()-d.traffic >= slowestLinkBytes
-	if wasPaused || isBusy && now.Sub(d.since) < transferTimeMax {
-		d.wait(now, silenceTimeout)
+	if wasPaused := now.Sub(d.due) > silenceTimeout/10; wasPaused {
+		d.wait(now, silenceTimeout/2)
+		return
+	}
+	// The kernel accepts bytes for a hung member too, so some must also keep arriving.
+	isBusy := d.channel.traffic.Load()-d.traffic >= slowestLinkBytes && now.Sub(d.since) < transferTimeMax
+	if idle := now.Sub(processStart) - time.Duration(d.channel.lastRead.Load()); isBusy && idle < silenceTimeout {
+		d.wait(now, silenceTimeout-idle)
 		return
 	}
 	d.member.fail(newError(ErrUnavailable, "the member %s has sent nothing for %v; it hangs, is "+

@@ -38,8 +38,8 @@ func (r *Registration) drain() {
 // server may then stop.
 func (r *Registration) Done() <-chan struct{} { return r.done }
 
-// Close drains and deregisters the instance, and returns when the server may stop. That takes 250 ms,
-// or longer if some callers poll. It may be called again, and always returns nil.
+// Close drains and deregisters the instance, and returns when the server may stop. That takes 250
+// ms, or longer if some callers poll. It may be called again, and always returns nil.
 func (r *Registration) Close() error {
 	r.cancel()
 	<-r.done

@@ -31,9 +31,9 @@ type TransportOptions struct {
 // Transport returns an http.RoundTripper that balances requests to http://SERVICE or
 // http://SERVICE.rollcall. It supplies the scheme, address and base path of the instance.
 //
-// A request goes to another instance if nothing was sent. It also does if its connection fails before
-// the response, its body can be sent again, and it is idempotent: a GET, HEAD, OPTIONS, PUT or DELETE,
-// or one with an Idempotency-Key header. No response causes a retry.
+// A request goes to another instance if nothing was sent. It also does if its connection fails
+// before the response, its body can be sent again, and it is idempotent: a GET, HEAD, OPTIONS, PUT
+// or DELETE, or one with an Idempotency-Key header. No response causes a retry.
 func (v *View) Transport(options *TransportOptions) http.RoundTripper {
 	return &transport{v, orZero(options)}
 }
@@ -78,7 +78,8 @@ func (t *transport) balance(request *http.Request) (*http.Response, error) {
 		if response, err = a.send(t.getPool(e, instance), request, body); err == nil {
 			return response, nil
 		}
-		isUnsent := a.isConnecting.Load()
+		dialErr, isNetwork := errors.AsType[*net.OpError](err)
+		isUnsent := a.isConnecting.Load() || isNetwork && dialErr.Op == "dial" && a.upload == nil
 		if !isUnsent {
 			sent++
 		}
@@ -87,7 +88,7 @@ func (t *transport) balance(request *http.Request) (*http.Response, error) {
 			body = nil
 		}
 		tried = append(tried, e)
-		if ctx.Err() != nil || len(tried) == attemptsMax || sent == sentAttemptsMax ||
+		if hasEnded(ctx) || len(tried) == attemptsMax || sent == sentAttemptsMax ||
 			!isUnsent && !isIdempotent(request) || isBodyUsed && request.GetBody == nil {
 			break
 		}
@@ -124,6 +125,13 @@ func (t *transport) acquire(ctx context.Context, side *int, tried []*endpoint) (
 	return nil, nil
 }
 
+// hasEnded also reads the deadline, because http.Client.Timeout can abort a request just before it
+// ends the context.
+func hasEnded(ctx context.Context) bool {
+	deadline, hasDeadline := ctx.Deadline()
+	return ctx.Err() != nil || hasDeadline && time.Until(deadline) <= 0
+}
+
 func isIdempotent(request *http.Request) bool {
 	switch request.Method {
 	case "", http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPut, http.MethodDelete:
@@ -132,8 +140,8 @@ func isIdempotent(request *http.Request) bool {
 	return request.Header["Idempotency-Key"] != nil
 }
 
-// getPool returns the connections to an endpoint. Each endpoint has its own, so that they close when
-// it drains, and a later server at its address gets none of them.
+// getPool returns the connections to an endpoint. Each endpoint has its own, so that they close
+// when it drains, and a later server at its address gets none of them.
 func (t *transport) getPool(e *endpoint, instance *Instance) *pool {
 	p, ok := e.pools.Load(t.options)
 	if !ok {
@@ -161,23 +169,28 @@ type attempt struct {
 	endpoint *endpoint
 	ctx      context.Context
 	upload   *upload
-	trace    httptrace.ClientTrace
-	// isConnecting is true while net/http waits for a connection. It begins to wait again only where
-	// it may repeat the request, so a failure in that state is safe to retry.
+	// isConnecting is true while net/http waits for a connection. It begins to wait again only
+	// where it may repeat the request, so a failure in that state is safe to retry.
 	isConnecting, isFinished atomic.Bool
 	result                   outcome
 	latency                  time.Duration
 }
 
 func (a *attempt) send(p *pool, request *http.Request, body io.ReadCloser) (*http.Response, error) {
-	a.trace.GetConn = func(string) { a.isConnecting.Store(true) }
-	a.trace.GotConn = func(httptrace.GotConnInfo) { a.isConnecting.Store(false) }
-	outgoing := request.WithContext(httptrace.WithClientTrace(a.ctx, &a.trace))
+	// The trace costs time, and a plain GET needs it for nothing that a dial error does not show.
+	ctx, hasBody := a.ctx, body != nil && body != http.NoBody
+	if hasBody || !isIdempotent(request) || p.base.Scheme == "https" {
+		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+			GetConn: func(string) { a.isConnecting.Store(true) },
+			GotConn: func(httptrace.GotConnInfo) { a.isConnecting.Store(false) },
+		})
+	}
+	outgoing := request.WithContext(ctx)
 	outgoing.URL = p.resolve(request.URL)
 	if outgoing.Host == request.URL.Host {
 		outgoing.Host = ""
 	}
-	if body != nil && body != http.NoBody {
+	if hasBody {
 		a.upload = &upload{body: body, attempt: a}
 		outgoing.Body = a.upload
 	}

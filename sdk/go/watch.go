@@ -35,9 +35,10 @@ type NodeEvent struct {
 	More bool
 }
 
-// Watch yields a snapshot of the nodes in scope, which need not exist, and then every change in order,
-// also across failovers. A loop that falls far behind gets a new snapshot, and delays nothing else. An
-// error is the last value: ctx has ended, the client is closed, or the cluster has rejected the watch.
+// Watch yields a snapshot of the nodes in scope, which need not exist, and then every change in
+// order, also across failovers. A loop that falls far behind gets a new snapshot, and delays
+// nothing else. An error is the last value: ctx has ended, the client is closed, or the cluster has
+// rejected the watch.
 func (c *Client) Watch(ctx context.Context, path string, scope Scope) iter.Seq2[NodeEvent, error] {
 	return iterate(ctx, func(ctx context.Context, emit func(NodeEvent)) *Error {
 		return c.watch(ctx, path, scope, emit)
@@ -129,8 +130,8 @@ type Value struct {
 	exists bool
 }
 
-// Value returns a cached value once it is loaded. The node need not exist. ctx limits only that wait,
-// by default to 10 s.
+// Value returns a cached value once it is loaded. The node need not exist. ctx limits only that
+// wait, by default to 10 s.
 func (c *Client) Value(ctx context.Context, path string) (*Value, error) {
 	v := &Value{}
 	err := v.start(c, func(ctx context.Context) *Error { return c.watch(ctx, path, ScopeNode, v.apply) }, func() {})

@@ -23,8 +23,8 @@ type Cluster struct {
 	Endpoint string
 }
 
-// Start starts a cluster that stops when the test ends. It runs the command in ROLLCALL_BIN, or else
-// `rollcall` from the PATH.
+// Start starts a cluster that stops when the test ends. It runs the command in ROLLCALL_BIN, or
+// else `rollcall` from the PATH.
 func Start(t testing.TB) *Cluster {
 	t.Helper()
 	command, err := exec.LookPath(cmp.Or(os.Getenv("ROLLCALL_BIN"), "rollcall"))

@@ -58,7 +58,7 @@ type TreeClient interface {
 	Set(ctx context.Context, in *SetRequest, opts ...grpc.CallOption) (*SetResponse, error)
 	// Deletes a node, or a whole subtree if `recursive` is set.
 	Delete(ctx context.Context, in *DeleteRequest, opts ...grpc.CallOption) (*DeleteResponse, error)
-	// Returns a node's data and metadata. Fails with NO_NODE if the node does not exist.
+	// Returns a node's data and metadata. The response lacks `node` if the node does not exist.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
 	// Lists a node's children by name, or its whole subtree, with pagination.
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
@@ -256,7 +256,7 @@ type TreeServer interface {
 	Set(context.Context, *SetRequest) (*SetResponse, error)
 	// Deletes a node, or a whole subtree if `recursive` is set.
 	Delete(context.Context, *DeleteRequest) (*DeleteResponse, error)
-	// Returns a node's data and metadata. Fails with NO_NODE if the node does not exist.
+	// Returns a node's data and metadata. The response lacks `node` if the node does not exist.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
 	// Lists a node's children by name, or its whole subtree, with pagination.
 	List(context.Context, *ListRequest) (*ListResponse, error)

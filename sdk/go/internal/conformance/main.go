@@ -118,7 +118,11 @@ func describeError(err error) object {
 	if !ok {
 		e = &rollcall.Error{Code: "OTHER"}
 	}
-	return object{"code": e.Code, "reason": e.Reason, "maybeApplied": e.MayBeApplied, "message": err.Error()}
+	outcome := "not-applied"
+	if e.OutcomeUnknown {
+		outcome = "unknown"
+	}
+	return object{"code": e.Code, "reason": e.Reason, "outcome": outcome, "message": err.Error()}
 }
 
 func now() float64 { return float64(time.Now().UnixMicro()) / 1000 }
