@@ -1,6 +1,6 @@
 /**
  * Tests that servers registered without the SDK start and stop as cleanly as those with it. The
- * programs of docs/guides/without-sdk.md use TLS and a token against members that require both,
+ * plain gRPC clients in Python and Java use TLS and a token against members that require both,
  * drain on SIGTERM, and deregister themselves. Rolling deploys of the Python server lose no
  * request.
  */
@@ -15,13 +15,9 @@ import { ProcessCluster } from '../../support/clusters/processes.js';
 import { recordMeasurement, scaled, until } from '../../support/fault-injection/drill.js';
 import { freePorts } from '../../support/network/ports.js';
 import {
-  buildGo,
   buildJava,
   buildPython,
-  COMPILE_TIMEOUT_MS,
-  compileGoLibraries,
   createWorkDir,
-  describeMissingGoTools,
   describeMissingJavaTlsTools,
   describeMissingPythonTools,
   Program,
@@ -41,8 +37,6 @@ async function createToken(name: string, role: string): Promise<string> {
   const { out } = await processes.run('access', 'token', 'create', name, '--role', role);
   return out.trim();
 }
-
-beforeAll(compileGoLibraries, COMPILE_TIMEOUT_MS);
 
 beforeAll(async () => {
   certs = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
@@ -74,7 +68,6 @@ afterAll(async () => {
 
 const LANGUAGES = [
   ['Python', describeMissingPythonTools, buildPython],
-  ['Go', describeMissingGoTools, buildGo],
   ['Java', describeMissingJavaTlsTools, buildJava],
 ] as const;
 
@@ -109,7 +102,7 @@ async function recordStates(service: string): Promise<readonly string[]> {
 }
 
 test.for(LANGUAGES)(
-  'the %s example server drains and deregisters itself on SIGTERM',
+  'the %s server drains and deregisters itself on SIGTERM',
   { timeout: 120_000 },
   async ([language, missing, build], context) => {
     const missingTools = missing();

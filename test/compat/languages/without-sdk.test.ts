@@ -1,21 +1,20 @@
 /**
- * Tests the programs of docs/examples/without-sdk, built as docs/guides/without-sdk.md describes.
+ * Tests plain gRPC clients in Python and Java, built as docs/guides/without-sdk.md describes.
  * They keep their registration and instance list when a member is killed, hangs or is restored, and
  * are deregistered when they are killed themselves.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeAll, expect, onTestFinished, type TestContext, test } from 'vitest';
+import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { connect } from '../../support/client/connect.js';
 import { type DocsMembers, isSecured, startDocsMembers } from '../../support/docs/cluster.js';
 import { freePorts } from '../../support/network/ports.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import {
-  buildGo,
+  buildGoClient,
   buildJava,
   buildPython,
   COMPILE_TIMEOUT_MS,
-  compileGoLibraries,
   createWorkDir,
   describeMissingGoTools,
   describeMissingJavaTlsTools,
@@ -24,10 +23,6 @@ import {
   removeDir,
 } from '../../support/system/languages.js';
 import { Processes } from '../../support/system/processes.js';
-
-const localUrl = (port: number) => `http://127.0.0.1:${port}`;
-
-beforeAll(compileGoLibraries, COMPILE_TIMEOUT_MS);
 
 function createTestDir(): string {
   const dir = createWorkDir();
@@ -69,7 +64,7 @@ async function expectSurvivesLeaderKill(
 }
 
 test(
-  'the Python examples register, keep a current instance list through a leader failure, and read, write and watch nodes',
+  'the Python programs register, keep a current instance list through a leader failure, and read, write and watch nodes',
   async (context) => {
     const missingTools = describeMissingPythonTools();
     if (missingTools !== undefined) return skipMissing(context, missingTools);
@@ -109,20 +104,11 @@ test(
 );
 
 test(
-  'the Go example registers and watches the service through a leader failure',
-  async (context) => {
+  'the generated Go client compiles',
+  (context) => {
     const missingTools = describeMissingGoTools();
     if (missingTools !== undefined) return skipMissing(context, `Go with gRPC: ${missingTools}`);
-    const { command, cwd } = buildGo(createTestDir());
-
-    // Start the cluster only after the build, so that the members do not compete with the compiler
-    // for CPU.
-    const { cluster, env } = await startCluster();
-    const [first, second, third] = cluster.endpoints as [string, string, string];
-    const app = run([...command, 'web', '8802', first, second, third], cwd, env);
-    await app.until(/^registered INSTANCE_STATE_UP http:\/\/127\.0\.0\.1:8802$/);
-    await app.until(new RegExp(`^instances \\d+ \\[${localUrl(8802)}\\]$`));
-    await expectSurvivesLeaderKill(cluster, 'go-8802', app);
+    expect(() => buildGoClient(createTestDir())).not.toThrow();
   },
   COMPILE_TIMEOUT_MS,
 );
@@ -145,13 +131,12 @@ test(
 
 const LANGUAGES = [
   { name: 'Python', id: 'py', describeMissing: describeMissingPythonTools, build: buildPython },
-  { name: 'Go', id: 'go', describeMissing: describeMissingGoTools, build: buildGo },
   { name: 'Java', id: 'java', describeMissing: describeMissingJavaTlsTools, build: buildJava },
 ];
 const REGISTERED = /INSTANCE_STATE_UP /;
 
 test.for(LANGUAGES)(
-  'the $name example leaves a hung member before its session ends, and stays registered when that resumes',
+  'the $name program leaves a hung member before its session ends, and stays registered when that resumes',
   { timeout: COMPILE_TIMEOUT_MS },
   async ({ name, id, describeMissing, build }, context) => {
     const missingTools = describeMissing();
@@ -167,9 +152,9 @@ test.for(LANGUAGES)(
     const subscriber =
       name === 'Python'
         ? run([command[0]!, '-u', 'subscribe.py', 'web', ...members], cwd, env)
-        : registrant;
+        : undefined;
     await registrant.until(REGISTERED);
-    if (name !== 'Java') await subscriber.until(new RegExp(`\\[.*:${port}`));
+    await subscriber?.until(new RegExp(`\\[.*:${port}`));
     const listInstances = async () => (await admin.instances('web')).instances;
     const [before] = await listInstances();
     const listSessions = () => Array.fromAsync(admin.admin.sessions());
@@ -181,7 +166,7 @@ test.for(LANGUAGES)(
     processes.signal(session.member, 'SIGSTOP');
     await registrant.until(REGISTERED, from);
     await admin.register('web', { address: '127.0.0.1', port: 9999 }, { id: 'z', static: true });
-    if (name !== 'Java') await subscriber.until(/:9999/);
+    await subscriber?.until(/:9999/);
     processes.signal(session.member, 'SIGCONT');
     await expect
       .poll(listSessions, { timeout: WAIT_TIMEOUT_MS })
@@ -194,46 +179,43 @@ test.for(LANGUAGES)(
   },
 );
 
-test.for(LANGUAGES.slice(0, 2))(
-  'after a restore, the $name example prefers its own list to that of the backup',
-  { timeout: COMPILE_TIMEOUT_MS },
-  async ({ name, describeMissing, build }, context) => {
-    if (isSecured()) return;
-    const missingTools = describeMissing();
-    if (missingTools !== undefined) return skipMissing(context, missingTools);
-    const { command, cwd } = build(createTestDir());
-    const cluster = await startDocsMembers();
-    onTestFinished(() => cluster.close());
-    const { processes, endpoints } = cluster;
-    const cli = Object.assign(new Processes(), { endpoints });
-    const register = async (port: number) => {
-      const client = connect(endpoints, { timeoutMs: WAIT_TIMEOUT_MS });
-      await client.register('web', { address: '127.0.0.1', port }, { static: port > 1111 });
-      return client;
-    };
-    const file = join(cwd, 'cluster.backup');
-    const stopped = await register(1111);
-    expect(await cli.run('backup', 'save', file)).toMatchObject({ code: 0 });
-    await stopped.close();
-    await (await register(2222)).close();
-    const program =
-      name === 'Python' ? [command[0]!, '-u', 'subscribe.py', 'web'] : [...command, 'web', '8802'];
-    const subscriber = run([...program, ...endpoints], cwd, process.env);
-    await subscriber.until(/:2222/);
+test('after a restore, the Python subscriber prefers its own list to that of the backup', {
+  timeout: COMPILE_TIMEOUT_MS,
+}, async (context) => {
+  if (isSecured()) return;
+  const missingTools = describeMissingPythonTools();
+  if (missingTools !== undefined) return skipMissing(context, missingTools);
+  const { command, cwd } = buildPython(createTestDir());
+  const cluster = await startDocsMembers();
+  onTestFinished(() => cluster.close());
+  const { processes, endpoints } = cluster;
+  const cli = Object.assign(new Processes(), { endpoints });
+  const register = async (port: number) => {
+    const client = connect(endpoints, { timeoutMs: WAIT_TIMEOUT_MS });
+    await client.register('web', { address: '127.0.0.1', port }, { static: port > 1111 });
+    return client;
+  };
+  const file = join(cwd, 'cluster.backup');
+  const stopped = await register(1111);
+  expect(await cli.run('backup', 'save', file)).toMatchObject({ code: 0 });
+  await stopped.close();
+  await (await register(2222)).close();
+  const program = [command[0]!, '-u', 'subscribe.py', 'web'];
+  const subscriber = run([...program, ...endpoints], cwd, process.env);
+  await subscriber.until(/:2222/);
 
-    const from = subscriber.lines.length;
-    const { dataDir } = processes.member('r1');
-    await processes.killAll();
-    rmSync(dataDir, { recursive: true });
-    const restored = await cli.run('backup', 'restore', file, '--to', dataDir, '--name', 'r1');
-    expect(restored).toMatchObject({ code: 0 });
-    await processes.startAll();
-    await using owner = await register(3333);
-    expect(await subscriber.until(/:3333/, from)).toContain(':2222');
-    expect(subscriber.lines.join()).not.toContain(':1111');
-    expect((await owner.instances('web')).instances.map(({ port }) => port)).toContain(1111);
-  },
-);
+  const from = subscriber.lines.length;
+  const { dataDir } = processes.member('r1');
+  await processes.killAll();
+  rmSync(dataDir, { recursive: true });
+  const restored = await cli.run('backup', 'restore', file, '--to', dataDir, '--name', 'r1');
+  expect(restored).toMatchObject({ code: 0 });
+  await processes.startAll();
+  await using owner = await register(3333);
+  expect(await subscriber.until(/:3333/, from)).toContain(':2222');
+  expect(subscriber.lines.join()).not.toContain(':1111');
+  expect((await owner.instances('web')).instances.map(({ port }) => port)).toContain(1111);
+});
 
 function skipMissing(context: TestContext, description: string): void {
   context.skip(`not installed: ${description}`);

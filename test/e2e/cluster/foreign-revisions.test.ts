@@ -248,7 +248,7 @@ async function runAcrossReplacements({
 }
 
 test(
-  'the Python example in docs/examples/without-sdk tracks the instances across cluster replacements',
+  'a plain gRPC subscriber in Python tracks the instances across cluster replacements',
   async (context) => {
     const python = findPython();
     skipIfMissing(context, python === undefined ? 'not installed: python3-grpc-tools' : undefined);

@@ -1,10 +1,17 @@
 /**
- * Generates, builds and runs the programs of docs/examples/without-sdk with the commands of their
- * guide, for each language installed on this machine.
+ * Generates gRPC clients with the commands of docs/guides/without-sdk.md, and builds and runs programs
+ * that use them: the guide's Java example, and the Python programs of test/support/programs/plain-grpc.
  */
 import { type ChildProcess, type SpawnSyncOptions, spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
-import { copyFileSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import {
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -128,20 +135,6 @@ export function describeMissingGoTools(): string | undefined {
   return missing.length === 0 ? undefined : missing.join(', ');
 }
 
-function goEnvironment(path: string): NodeJS.ProcessEnv {
-  return { ...process.env, GO111MODULE: 'off', GOPATH: `${path}:${GO_LIBRARIES}` };
-}
-
-/**
- * Warms Go's build cache. Call it before any member starts, so that it does not count against a
- * test's timeout. Errors are ignored here, because they recur with details when a program is built.
- */
-export async function compileGoLibraries(): Promise<void> {
-  if (describeMissingGoTools() !== undefined) return;
-  const env = goEnvironment(GO_LIBRARIES);
-  await once(spawn('go', ['build', 'google.golang.org/grpc'], { env, stdio: 'ignore' }), 'close');
-}
-
 /** Returns the missing Java tools and libraries, or undefined if all are installed. */
 export function describeMissingJavaTools(): string | undefined {
   const commands = ['javac', 'protoc', 'grpc_java_plugin'].filter(
@@ -170,18 +163,18 @@ export interface BuiltProgram {
 export function buildPython(dir: string): BuiltProgram {
   const python = findPython()!;
   runOrThrow(findGuideCommands('grpc_tools').replace('python3', python), { cwd: dir });
-  for (const file of ['connection.py', 'server.py', 'subscribe.py', 'tree.py'])
-    copyExample(file, dir);
+  cpSync(join(ROOT, 'test/support/programs/plain-grpc'), dir, { recursive: true });
   return { command: [python, '-u', 'server.py'], cwd: dir };
 }
 
-export function buildGo(dir: string): BuiltProgram {
+/** Generates the Go client and compiles it. */
+export function buildGoClient(dir: string): void {
   const cwd = join(dir, 'src/example.org/app');
-  copyExample('main.go', cwd);
+  mkdirSync(cwd, { recursive: true });
   const generate = findGuideCommands('--go_out').replaceAll(' proto', ` ${join(dir, 'proto')}`);
   runOrThrow(generate, { cwd });
-  runOrThrow('go build -o app .', { cwd, env: goEnvironment(dir) });
-  return { command: [join(cwd, 'app')], cwd };
+  const env = { ...process.env, GO111MODULE: 'off', GOPATH: `${dir}:${GO_LIBRARIES}` };
+  runOrThrow('go build ./rollcallv1', { cwd, env });
 }
 
 export function describeMissingJavaTlsTools(): string | undefined {

@@ -2,7 +2,10 @@
 
 Usage: python3 subscribe.py SERVICE MEMBER...
 """
-import itertools, random, sys, time
+import itertools
+import random
+import sys
+import time
 import grpc
 from connection import HEARTBEAT_MS, auth, connect, receive
 from rollcall.v1 import catalog_pb2 as pb, catalog_pb2_grpc as rpc

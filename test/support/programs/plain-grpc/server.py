@@ -2,7 +2,13 @@
 
 Usage: python3 server.py SERVICE PORT MEMBER...
 """
-import http.server, itertools, random, signal, sys, threading, time
+import http.server
+import itertools
+import random
+import signal
+import sys
+import threading
+import time
 import grpc
 from connection import FINAL, HEARTBEAT_MS, auth, connect, receive
 from rollcall.v1 import catalog_pb2 as pb, catalog_pb2_grpc as rpc

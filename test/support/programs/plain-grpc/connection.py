@@ -1,5 +1,7 @@
 """Connects to a member, with TLS and a token if ROLLCALL_CA and ROLLCALL_TOKEN are set."""
-import os, queue, threading
+import os
+import queue
+import threading
 import grpc
 
 Code = grpc.StatusCode
