@@ -52,6 +52,7 @@ async function checkOutcomes({ program, language }: Workload, done: AbortSignal)
   for (const [i, error] of outcomes.entries()) {
     const allowed = error === undefined ? [1] : error.outcome === 'not-applied' ? [0] : [0, 1];
     const count = nodes.filter(({ data }: Fields) => data === `${i}`).length;
+    if (error) expect(error.code, error.message).toBeDefined();
     expect(allowed, `write ${i} (${error?.message}) was applied ${count} times`).toContain(count);
   }
   expect(outcomes.at(-1)).toBeUndefined();
@@ -81,6 +82,7 @@ test.concurrent.for([
       expect(watch.filter('changed').map(({ node }) => node.data)).toEqual(texts);
       expect((await view.call('instances')).instances).toHaveLength(2);
     });
+    await view.call('call', { count: 3 });
   });
   await expired.finally(() => done.abort());
   await writes;
@@ -93,6 +95,9 @@ test.concurrent.for([
     const { instances } = await client.instances(service);
     expect(instances).toMatchObject([{ id: registration.result.id, state: 'UP' }, { id: 'late' }]);
     expect(instances[0]!.suspect).toBeFalsy();
+    await eventually(async () =>
+      expect((await client.traffic(service)).instances).toMatchObject([{ requests: 3 }]),
+    );
     await program.end();
     const { nodes } = await client.list(`/${service}`, { recursive: true });
     expect(nodes.filter(({ stat }) => stat.kind === 'ephemeral')).toEqual([]);
@@ -221,6 +226,31 @@ test.concurrent('programs move to a cluster that has replaced theirs', async (co
     await untilCurrent(workload, 'second');
     await workload.program.end();
   });
+});
+
+test.concurrent('a restart does not move programs to another cluster', async (context) => {
+  const options = { members: 1, onEnd: context.onTestFinished };
+  const [own, other] = [await ProcessCluster.start(options), await ProcessCluster.start(options)];
+  // The other cluster is hung at first, so that the programs begin with their own.
+  other.signal('r1', 'SIGSTOP');
+  const endpoints = [...own.endpoints, ...other.endpoints];
+  const programs = await startPrograms(context, { endpoints });
+  await forEach(programs, (program) =>
+    program.call('put', { path: `/${program.language}`, data: '', timeoutMs: 20_000 }),
+  );
+  other.signal('r1', 'SIGCONT');
+  await own.kill('r1');
+  await forEach(programs, (program) =>
+    program.fail('put', { path: '/stray', data: '', timeoutMs: 2_000 }),
+  );
+  await own.startAll();
+  await forEach(programs, async (program) => {
+    const { node } = await program.call('get', { path: `/${program.language}`, timeoutMs: 20_000 });
+    expect(node).not.toBeNull();
+    await program.end();
+  });
+  await using observer = connect(other.endpoints);
+  expect(await observer.get('/stray')).toBeUndefined();
 });
 
 test.concurrent('without any member, a write fails as not applied', async (context) => {

@@ -105,7 +105,11 @@ export class SdkProgram {
   fail(op: string, args: Fields = {}): Promise<Fields> {
     return this.call(op, args).then(
       (result) => expect.unreachable(`${op} has succeeded: ${JSON.stringify(result)}`),
-      ({ code, reason, outcome, message }) => ({ code, reason, outcome, message }),
+      (error) => {
+        const { code, reason, outcome, message } = error;
+        if (code === undefined) throw error;
+        return { code, reason, outcome, message };
+      },
     );
   }
 
