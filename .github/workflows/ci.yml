@@ -23,6 +23,12 @@ jobs:
           persist-credentials: false
           # The upgrade tests build the latest release from the history.
           fetch-depth: 0
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: sdk/go/go.mod
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: sdk/python/.python-version
       - run: .ci/run
   platform:
     strategy:
