@@ -116,6 +116,7 @@ func (c *Client) hold(ctx context.Context, request *pb.HoldRequest, options Lock
 		err, _ := errors.AsType[*Error](context.Cause(h.ctx))
 		if h.release(); ctx.Err() != nil {
 			err = newContextError(ctx, nil)
+			err.OutcomeUnknown = isNode // The node can exist until the leave has arrived.
 		} else if isPlaceGone(err) && !isNode {
 			sleep(ctx, backoff(failures, backoffMin, backoffMax))
 			continue
@@ -128,7 +129,7 @@ func (c *Client) hold(ctx context.Context, request *pb.HoldRequest, options Lock
 			case <-time.After(farewellTimeout):
 			}
 		} else if options.Try && err.Code == ErrTimeout {
-			err.Code = ErrUnavailable
+			err.Code, err.Message = ErrUnavailable, "the cluster has not responded in time about "+request.Path
 		}
 		return nil, err
 	}
