@@ -1214,6 +1214,11 @@ export interface RegisterStreamRequest {
    * source address of the call as the default, which may be that of a proxy.
    */
   readonly routeAddress: string;
+  /**
+   * If true, cancelling the call leaves the instance registered for the session timeout. Set it when
+   * you reopen a stream: a member that is too slow for you may already have taken the instance over.
+   */
+  readonly keepOnCancel: boolean;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */

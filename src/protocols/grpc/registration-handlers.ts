@@ -43,7 +43,8 @@ export function handleRegisterStream(
   if (result instanceof RollcallError) return result;
   const registration = result;
   longCalls.add(longCall);
-  call.on('cancelled', () => close(call.isCancelled ? 'left' : call.endedBy));
+  const cancelReason = call.request.keepOnCancel ? 'local' : 'left';
+  call.on('cancelled', () => close(call.isCancelled ? cancelReason : call.endedBy));
   return undefined;
 }
 

@@ -50,6 +50,23 @@ test('a stream-bound registration is deregistered when its call is cancelled', a
   expect(await waitForDeparture('cancelled')).toMatchObject({ reason: 'closed' });
 });
 
+test('an abandoned stream with keep_on_cancel leaves the instance to the next one', async () => {
+  const streams = [];
+  for (const keepOnCancel of [false, true]) {
+    streams.push(registerStream('moving', { keepOnCancel, graceMs: 250 }));
+    await streams.at(-1)!.next();
+  }
+  const [before] = await listInstances('moving');
+  for (const stream of streams) stream.cancel();
+  // This call follows the cancellations on their connection.
+  await listInstances('moving');
+  await harness.time.advance(3_000);
+  const next = registerStream('moving', { keepOnCancel: true });
+  expect((await next.next()).instance).toMatchObject({ createRevision: before!.createRevision });
+  await harness.call(Catalog.CloseRegistration, { service: 'moving', id: before!.id });
+  expect(await listInstances('moving')).toEqual([]);
+});
+
 test('CloseRegistration responds once the instance and its session are gone', async () => {
   const registration = registerStream('closed', { label: 'closing' });
   const { id } = (await registration.next()).instance!;
