@@ -150,7 +150,8 @@ export function checkDocument(
   exists: (path: string) => boolean,
 ): string[] {
   const title = /^# \S/.test(text) ? [] : [`${path}: begins without a title`];
-  const broken = [...text.matchAll(LINK)]
+  // A call of a generic function in Go looks like a link.
+  const broken = [...text.replaceAll(/^```go\n.*?^```$/gms, '').matchAll(LINK)]
     .map(([, target]) => posix.join(posix.dirname(path), target!))
     .filter((target) => !exists(target))
     .map((target) => `${path}: links to ${target}, which is not there`);

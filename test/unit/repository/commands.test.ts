@@ -20,6 +20,8 @@ const listFiles = (dir: string) =>
 const lines = [
   ...readdirSync(ROOT).filter((name) => name.endsWith('.md')),
   ...['docs', 'cluster', 'proto', 'src'].flatMap(listFiles),
+  'sdk/go/README.md',
+  'sdk/python/README.md',
 ].flatMap((path) => {
   const text = read(path);
   if (!/rollcall\s|formatCommand/.test(text)) return [];

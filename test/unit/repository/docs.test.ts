@@ -73,6 +73,11 @@ test('no page has a calendar date', () => {
   expect(pages.filter((page) => /\b20\d\d-\d\d-\d\d\b/.test(read(page)))).toEqual([]);
 });
 
+test('the Python SDK has the version of package.json', () => {
+  const { version } = JSON.parse(read('package.json'));
+  expect(read('sdk/python/pyproject.toml')).toContain(`\nversion = "${version}"\n`);
+});
+
 test('package.json denies the install script of every dependency that has one', () => {
   const { packages } = JSON.parse(read('package-lock.json'));
   const names = Object.keys(packages)

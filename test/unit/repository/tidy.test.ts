@@ -56,6 +56,8 @@ const TOP_DOCUMENTS = [
   'CHANGELOG.md',
   'cluster/README.md',
   'cluster/docker/README.md',
+  'sdk/go/README.md',
+  'sdk/python/README.md',
 ];
 
 function readSources(dir: string): Map<string, string> {
