@@ -12,6 +12,7 @@ import { buildSdks } from '../../support/sdks/languages.js';
 import { eventually, type Fields, forEach, startPrograms } from '../../support/sdks/program.js';
 import {
   expectNothingLost,
+  inTurn,
   putValue,
   startWorkload,
   untilCurrent,
@@ -26,16 +27,18 @@ const EXPIRY_MS = SESSION_TIMEOUT_MS_DEFAULT + 4_000;
 beforeAll(buildSdks, COMPILE_TIMEOUT_MS);
 
 /** With `only`, the programs are given that member alone, and must learn the others. */
-async function setUp(context: TestContext, members: number, only?: 'leader' | 'follower') {
-  const cluster = await ProcessCluster.start({ members, onEnd: context.onTestFinished });
-  const leader = await cluster.untilLeader();
-  const member = cluster.members.find(({ name }) => (name === leader) === (only !== 'follower'))!;
-  const client = connect(cluster.endpoints);
-  context.onTestFinished(() => client.close());
-  const endpoints = only === undefined ? cluster.endpoints : [member.clientAddress];
-  const programs = await startPrograms(context, { endpoints });
-  const workloads = await forEach(programs, (program) => startWorkload(program));
-  return { cluster, client, member, workloads };
+function setUp(context: TestContext, members: number, only?: 'leader' | 'follower') {
+  return inTurn(async () => {
+    const cluster = await ProcessCluster.start({ members, onEnd: context.onTestFinished });
+    const leader = await cluster.untilLeader();
+    const member = cluster.members.find(({ name }) => (name === leader) === (only !== 'follower'))!;
+    const client = connect(cluster.endpoints);
+    context.onTestFinished(() => client.close());
+    const endpoints = only === undefined ? cluster.endpoints : [member.clientAddress];
+    const programs = await startPrograms(context, { endpoints });
+    const workloads = await forEach(programs, (program) => startWorkload(program));
+    return { cluster, client, member, workloads };
+  });
 }
 
 /** Creates nodes until `done` aborts, and checks each outcome against the nodes that exist. */

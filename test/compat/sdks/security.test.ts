@@ -15,6 +15,7 @@ import { buildSdks } from '../../support/sdks/languages.js';
 import { eventually, forEach, startPrograms } from '../../support/sdks/program.js';
 import {
   expectNothingLost,
+  inTurn,
   putValue,
   startWorkload,
   untilCurrent,
@@ -56,7 +57,7 @@ function replaceFile(path: string, text: string): void {
 }
 
 test.concurrent('a rotated token file is read again, and nothing is lost', async (context) => {
-  const { cluster, file, cli, start } = await setUp(context);
+  const { cluster, file, cli, start } = await inTurn(() => setUp(context));
   const create = ['access', 'token', 'create', 'app'];
   replaceFile(file('token'), `${await cli(...create, '--role', 'admin', '--ttl', '25s')}\n`);
   const expiresAt = Date.now() + 25_000;
@@ -80,7 +81,7 @@ test.concurrent('a rotated token file is read again, and nothing is lost', async
 });
 
 test.concurrent('a revoked token is logged, and its successor is picked up', async (context) => {
-  const { file, cli, start } = await setUp(context);
+  const { file, cli, start } = await inTurn(() => setUp(context));
   const token = await cli('access', 'token', 'create', 'app', '--role', 'admin');
   replaceFile(file('token'), token);
   const programs = await start({ ROLLCALL_TOKEN_FILE: file('token') });
@@ -107,7 +108,7 @@ test.concurrent('a revoked token is logged, and its successor is picked up', asy
 });
 
 test.concurrent("a service's token covers its own service and nothing else", async (context) => {
-  const { file, cli, start } = await setUp(context);
+  const { file, cli, start } = await inTurn(() => setUp(context));
   const ROLLCALL_TOKEN = await cli('access', 'token', 'create', '--service', 'web');
   const ROLLCALL_CA = readFileSync(file('ca.crt'), 'utf8');
   await forEach(await start({ ROLLCALL_TOKEN, ROLLCALL_CA }), async (program) => {
@@ -126,7 +127,7 @@ test.concurrent("a service's token covers its own service and nothing else", asy
 });
 
 test.concurrent('a renewed client certificate is used for the next connection', async (context) => {
-  const { cluster, directory, file, cli, start } = await setUp(context);
+  const { cluster, directory, file, cli, start } = await inTurn(() => setUp(context));
   for (const name of ['app', 'next']) {
     await cli('cert', 'client', name, '--dir', directory);
     await cli('access', 'role', 'set', name, `read /${name}`, `write /${name}`);
@@ -148,7 +149,7 @@ test.concurrent('a renewed client certificate is used for the next connection', 
 });
 
 test.concurrent('a member of an unknown CA is refused until the file names it', async (context) => {
-  const { file, cli, start } = await setUp(context);
+  const { file, cli, start } = await inTurn(() => setUp(context));
   const ROLLCALL_TOKEN = await cli('access', 'token', 'create', 'app', '--role', 'admin');
   replaceFile(file('trusted.crt'), createAuthority('other').certificate);
   const programs = await start({ ROLLCALL_TOKEN, ROLLCALL_CA: file('trusted.crt') });
@@ -166,7 +167,7 @@ test.concurrent('a member of an unknown CA is refused until the file names it', 
 });
 
 test.concurrent('ROLLCALL_NAMESPACE selects the namespace', async (context) => {
-  const { cli, start } = await setUp(context);
+  const { cli, start } = await inTurn(() => setUp(context));
   await cli('namespaces', 'create', 'staging');
   const ROLLCALL_TOKEN = await cli('access', 'token', 'create', 'app', '--role', 'admin');
   const programs = await start({ ROLLCALL_TOKEN, ROLLCALL_NAMESPACE: 'staging' });

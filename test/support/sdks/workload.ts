@@ -1,9 +1,22 @@
 /** A program that uses every long-lived feature at once, while a test injects a fault. */
 import { expect } from 'vitest';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 import { listRunningKeys } from './key-history.js';
 import { eventually, type Fields, type Handle, type SdkProgram } from './program.js';
 
 const KEYS = ['a', 'b'];
+
+let lastTurn: Promise<unknown> = Promise.resolve();
+
+/**
+ * Runs the set-ups of concurrent tests one at a time. Starting all their processes at once would
+ * starve the members of the first, and so inject faults that no test has asked for.
+ */
+export function inTurn<T>(setUp: () => Promise<T>): Promise<T> {
+  const result = lastTurn.then(setUp);
+  lastTurn = result.catch(() => {});
+  return result;
+}
 
 export type Workload = Awaited<ReturnType<typeof startWorkload>>;
 
@@ -11,16 +24,18 @@ export type Workload = Awaited<ReturnType<typeof startWorkload>>;
 export async function startWorkload(program: SdkProgram, registerFields: Fields = {}) {
   const { language } = program;
   const [service, path] = [language, `/${language}/value`];
-  await program.call('put', { path, data: 'first' });
+  const timeoutMs = WAIT_TIMEOUT_MS;
+  const open = (op: string, args: Fields) => program.open(op, { timeoutMs, ...args });
+  await program.call('put', { path, data: 'first', timeoutMs });
   const [registration, view, instances, watch, value, lock, node, share] = await Promise.all([
-    program.open('register', { service, ...registerFields }),
-    program.open('discover', { service }),
-    program.open('watchInstances', { service }),
-    program.open('watch', { path, scope: 'node' }),
-    program.open('value', { path }),
-    program.open('hold', { kind: 'lock', path: `/${language}/lock` }),
-    program.open('ephemeral', { path: `/${language}/node`, data: '' }),
-    program.open('share', { path: `/${language}/group`, keys: KEYS }),
+    open('register', { service, ...registerFields }),
+    open('discover', { service }),
+    open('watchInstances', { service }),
+    open('watch', { path, scope: 'node' }),
+    open('value', { path }),
+    open('hold', { kind: 'lock', path: `/${language}/lock` }),
+    open('ephemeral', { path: `/${language}/node`, data: '' }),
+    open('share', { path: `/${language}/group`, keys: KEYS }),
   ]);
   const handles = { registration, view, instances, watch, value, lock, node, share };
   const workload = { program, language, service, path, ...handles };
