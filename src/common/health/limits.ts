@@ -28,6 +28,13 @@ export const CHECK_STARTING_INTERVAL_MS = 500;
 export const DEFAULT_PROBE_INTERVAL_MS = 3_000;
 /** How long the default probe lets a new server speak first, or close the connection. */
 export const GREETING_WAIT_MS = 100;
+/**
+ * The same for later connections, which reveals a forwarder that has lost its server. It is short,
+ * because a synchronous worker serves nobody else meanwhile.
+ */
+export const KNOWN_GREETING_WAIT_MS = 10;
+/** Consecutive timeouts after which even a server that has closed empty connections gets bytes. */
+export const TIMEOUTS_BEFORE_REQUEST = 3;
 /** A server that closes the default probe's empty connection this soon has reacted to its end. */
 export const CLOSE_WAIT_MS = 1_000;
 /** How long a connection of the default probe stays open after its run, for a busy server to finish. */

@@ -1,6 +1,6 @@
 /**
  * A connection of the default probe. It outlasts a run that times out, so that a busy or frozen server
- * has one connection to deal with. It is never reset, because that ends a server without an error
+ * does not collect them. It is never reset, because that ends a server without an error
  * handler, and many others log it.
  */
 import { connect, isIP, type Socket } from 'node:net';
@@ -9,7 +9,7 @@ import type { Cancel } from '../../lib/environment.js';
 import { TLS_PROTOCOLS } from '../../model/instance.js';
 import { CHECK_TIMERS } from '../check-loop.js';
 import type { DefaultTarget } from '../default-probe.js';
-import { GREETING_WAIT_MS, LINGER_MS } from '../limits.js';
+import { DEFAULT_PROBE_INTERVAL_MS, LINGER_MS } from '../limits.js';
 
 /**
  * The first bytes from the server, or how the connection ended without any. It is `turned-away` if
@@ -20,8 +20,8 @@ export type Reaction = Buffer | 'handshake' | 'closed' | 'reset' | 'turned-away'
 export interface ConnectionOptions {
   /** Without a request, the probe ends its side of the connection at once. */
   readonly request?: Buffer;
-  /** If true, the server gets a moment to speak first, in which case nothing is sent to it. */
-  readonly awaitsGreeting?: boolean;
+  /** The time that the server gets to speak first, in which case nothing is sent to it. */
+  readonly greetingWaitMs?: number | undefined;
   readonly alpnProtocols?: readonly string[];
 }
 
@@ -40,6 +40,8 @@ export class ProbeConnection {
   readonly #target: DefaultTarget;
   readonly #options: ConnectionOptions;
   readonly #outcome = Promise.withResolvers<Reaction>();
+  readonly #tcpSocket: Socket;
+  /** The TCP socket, or the TLS socket above it. */
   #socket: Socket;
   #phase: 'connecting' | 'greeting' | 'waiting' = 'connecting';
   #cancelGreeting: Cancel | undefined;
@@ -49,6 +51,7 @@ export class ProbeConnection {
     const socket = connect({ host: target.host, port: target.port }).unref();
     this.#target = target;
     this.#options = options;
+    this.#tcpSocket = socket;
     this.#socket = this.#listen(socket);
     this.reaction = this.#outcome.promise;
     this.reaction.catch(() => {});
@@ -60,9 +63,13 @@ export class ProbeConnection {
     );
   }
 
-  /** Takes the connection over for another run. */
+  /**
+   * Takes the connection over for another run. Without TCP keepalive, it would stay pending for ever
+   * if the server's machine is reset.
+   */
   retain(): this {
     this.#cancelDrop?.();
+    this.#tcpSocket.setKeepAlive(true, DEFAULT_PROBE_INTERVAL_MS);
     return this;
   }
 
@@ -93,9 +100,10 @@ export class ProbeConnection {
     // The kernel can choose a closed local port as the source of a connection to that port.
     if (localPort === remotePort && localAddress === remoteAddress)
       return this.#settle(Object.assign(new Error('nothing listens'), { code: 'ECONNREFUSED' }));
-    if (!this.#options.awaitsGreeting) return this.#send();
+    const { greetingWaitMs } = this.#options;
+    if (greetingWaitMs === undefined) return this.#send();
     this.#phase = 'greeting';
-    this.#cancelGreeting = CHECK_TIMERS.after(GREETING_WAIT_MS, () => this.#send());
+    this.#cancelGreeting = CHECK_TIMERS.after(greetingWaitMs, () => this.#send());
   }
 
   #send(): void {
@@ -119,7 +127,8 @@ export class ProbeConnection {
 
   #onEnd(error: NodeJS.ErrnoException | undefined): void {
     const isReset = RESET_CODES.has(error?.code);
-    const isEarlyReset = this.#phase === 'connecting' && isReset && this.#options.awaitsGreeting;
+    const isEarlyReset =
+      this.#phase === 'connecting' && isReset && this.#options.greetingWaitMs !== undefined;
     if (this.#phase === 'greeting' || isEarlyReset) this.#settle('turned-away');
     else if (isReset) this.#settle('reset');
     else this.#settle(error === undefined || error.code?.startsWith('ERR_SSL_') ? 'closed' : error);

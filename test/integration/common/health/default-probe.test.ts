@@ -76,11 +76,11 @@ test('a server that has opened its port passes once it handles connections', asy
 });
 
 test.for([
-  ['http', TIMED_OUT],
-  ['tcp', PASSING],
+  ['http', TIMED_OUT, 2],
+  ['tcp', PASSING, 1],
 ] as const)(
-  'a busy %s server gets one connection, no bytes and no reset',
-  async ([name, result]) => {
+  'a busy %s server gets few connections, no bytes and no reset',
+  async ([name, result, count]) => {
     const closed: Promise<unknown>[] = [];
     const { port, state, events, waiting, resume } = await startBusyServer((socket) => {
       closed.push(once(socket, 'close'));
@@ -93,10 +93,10 @@ test.for([
     await new Promise((resolve) => setTimeout(resolve, SHORT_MS));
     state.isBusy = true;
     for (let i = 0; i < 3; i++) expect(await run(SHORT_MS)).toMatchObject(result);
-    await expect.poll(() => waiting.length).toBe(1);
+    await expect.poll(() => waiting.length).toBe(count);
     resume();
-    await expect.poll(() => closed.length).toBe(2);
-    await closed[1];
+    await expect.poll(() => closed.length).toBe(1 + count);
+    await Promise.all(closed);
     await expectToPass(run);
     expect(events).toEqual([]);
   },
@@ -122,6 +122,14 @@ test('a process that exits with the connection in its queue has not responded', 
   expect(await run()).toMatchObject(PASSING);
   isExiting = true;
   expect(await run()).toMatchObject(REFUSED);
+});
+
+test('a server that drops one connection, as in a reload, passes', async () => {
+  const server = createHttpServer();
+  const run = createRunner(await listen(server));
+  await expectToPass(run);
+  server.once('connection', (socket) => socket.destroy());
+  await expectToPass(run);
 });
 
 test('a forwarder without a server behind it fails every time', async () => {
@@ -160,6 +168,55 @@ test('behind a forwarder that ignores the end of a connection, a server passes a
   expect(await run(2 * SHORT_MS)).toMatchObject(TIMED_OUT);
   await expectToPass(run);
   await expect.poll(() => seen).toEqual({ requests: 0, empty: 1 });
+});
+
+test('a server passes at once while a stuck worker has one of its connections', async () => {
+  const { port, state, events, waiting } = await startBusyServer();
+  const run = createRunner(port);
+  await expectToPass(run);
+  state.isBusy = true;
+  const result = run();
+  await expect.poll(() => waiting.length).toBe(1);
+  state.isBusy = false;
+  expect(await result).toMatchObject(PASSING);
+  await expectToPass(run);
+  expect(events).toEqual([]);
+});
+
+test('a server that ignores the end of a connection recovers from having closed one by chance', async () => {
+  let isRestarting = true;
+  const open = new Set<Socket>();
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    open.add(socket);
+    socket.on('end', () => isRestarting && socket.end());
+    socket.on('data', () => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
+  });
+  const run = createRunner(await listen(server));
+  const restart = async () => {
+    isRestarting = true;
+    for (const socket of open) socket.end();
+    await expectToPass(run);
+    isRestarting = false;
+  };
+  await restart();
+  for (let i = 0; i < 3; i++) expect(await run(SHORT_MS)).toMatchObject(TIMED_OUT);
+  await expectToPass(run);
+  // From now on, it passes without a timeout.
+  await restart();
+  await expectToPass(run);
+});
+
+test.for(['http', 'grpc'])('a forwarder that loses its %s server fails', async (protocol) => {
+  let hasServer = true;
+  const forwarder = createServer((socket) => {
+    if (hasServer) socket.on('data', () => socket.write('frame'));
+    else socket.destroy();
+  });
+  const run = createRunner(await listen(forwarder), protocol);
+  await expectToPass(run);
+  hasServer = false;
+  await expect.poll(run).toMatchObject(REFUSED);
+  expect(await run()).toMatchObject(REFUSED);
 });
 
 test('a server that loads for longer than the timeout gets one invalid request', async () => {
