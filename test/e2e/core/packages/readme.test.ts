@@ -118,9 +118,10 @@ afterAll(async () => {
 });
 
 test('the README contains only the code blocks that tests run', () => {
-  // test/compat/packages/git.test.ts runs the block that installs.
+  // test/compat/packages/git.test.ts runs the block that installs, and
+  // test/compat/sdks/main-readme.test.ts those in Python and Go.
   expect(BLOCKS.map(({ language }) => language).sort()).toEqual(
-    ['console', 'console', 'js', 'js', 'js', 'js', 'sh', 'sh'].sort(),
+    ['console', 'console', 'js', 'js', 'js', 'js', 'sh', 'sh', 'python', 'go'].sort(),
   );
   expect(START).toBe('exec node dist/command/main.js dev --demo');
 });
