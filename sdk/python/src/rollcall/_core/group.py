@@ -17,7 +17,7 @@ from . import limits
 from .config import logger
 from .engine import Engine
 from .lease import Grant, Lease
-from .runtime import Backoff, Callback
+from .runtime import Backoff, Callback, resolve
 from .tree import encode_data
 
 type _KeyToken = tuple[str, int]
@@ -87,6 +87,8 @@ class Participant(Lease):
             logger.warning("the work for %s in %s has not returned in time", keys, self.path)
 
     def _begin_close(self) -> None:
+        if self._is_closing:
+            return
         self._is_closing = True
         self._offer([])
         self._stop_jobs(self._jobs)
@@ -152,6 +154,17 @@ class Participant(Lease):
                 if sequence > orders.applied or key_token in named
             }
 
+    def _check_expiry(self) -> None:
+        self._close_without_loop()
+        super()._check_expiry()
+
+    def _close_without_loop(self) -> None:
+        """Closes the share if the application's loop is closed, because no work can run then."""
+        if self._app_loop and self._app_loop.is_closed():
+            for call in filter(None, (job.call for job in self._jobs.values())):
+                resolve(call.ended)
+            self._begin_close()
+
     def _on_loss(self, cause: str) -> None:
         if self.error:
             logger.error("the share of %s has ended: %s", self.path, cause)
@@ -191,7 +204,7 @@ class Participant(Lease):
             await asyncio.wait([earlier])
         while not grant.is_lost():
             started_at = time.monotonic()
-            job.call = call = Callback(call_work, self._app_loop)
+            job.call = call = Callback(call_work, self._app_loop, on_thread=False)
             grant.lost.listeners.add(call.cancel)
             if key in self._failing:
                 await asyncio.wait([call.ended], timeout=_RETRY_DELAY_MAX)
@@ -199,8 +212,12 @@ class Participant(Lease):
                     self._set_failure(key, None)
             await call.ended
             grant.lost.listeners.discard(call.cancel)
-            is_cancelled = isinstance(call.error, asyncio.CancelledError)
-            if call.error is None or (is_cancelled and grant.is_lost()):
+            if isinstance(call.error, asyncio.CancelledError):
+                # Either the key must stop, or the application cancels all tasks before it exits.
+                await grant.lost.wait_async(backoff.take_delay())
+                self._close_without_loop()
+                continue
+            if call.error is None:
                 self._set_failure(key, None)
                 await grant.lost.wait_async()
                 break

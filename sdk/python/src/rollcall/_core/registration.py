@@ -24,7 +24,7 @@ from .engine import Engine, Resource, is_forked
 from .rpc import Channel, Stream
 from .runtime import Backoff, Callback, Flag
 
-_FINAL_CODES = ("DEREGISTERED", "ID_IN_USE", "DENIED", "INVALID_ARGUMENT")
+_FINAL_CODES = ("DEREGISTERED", "ID_IN_USE", "DENIED", "INVALID_ARGUMENT", "TOO_LARGE")
 _FAILURES_UNTIL_CRITICAL = 2
 
 
@@ -311,7 +311,9 @@ class Registration(Resource):
             report = pb.ReportCheckRequest(service=service, id=instance_id, check=check)
             await self._call(link, "ReportCheck", report, pb.ReportCheckResponse)
             link.checks[check.id] = check
-        except InvalidArgumentError as error:
+        except RollcallError as error:
+            if error.code not in ("INVALID_ARGUMENT", "TOO_LARGE"):
+                raise
             # The next stream would fail if it carried this check.
             self._checks.pop(check.id, None)
             self._check_errors = {check.id: error}
@@ -325,14 +327,13 @@ class Registration(Resource):
 
     async def _run_check(self, name: str, function: Callable[[], object]) -> None:
         timeout = self._options.get("check_timeout", 2.0)
-        app_loop = self._app_loop if _is_async(function) else None
         call: Callback | None = None
         failures = 0
         try:
             while True:
                 # A function that hangs is not called again, so it occupies only one thread.
                 if call is None or call.ended.done():
-                    call = Callback(function, app_loop)
+                    call = Callback(function, self._app_loop)
                 await asyncio.wait([call.ended], timeout=timeout)
                 if not call.ended.done():
                     call.cancel()
@@ -355,12 +356,6 @@ class Registration(Resource):
         finally:
             if call:
                 call.cancel()
-
-
-def _is_async(function: Callable[[], object]) -> bool:
-    return inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(
-        type(function).__call__
-    )
 
 
 def _create_request(service: str, port: int, options: RegisterOptions) -> pb.RegisterStreamRequest:

@@ -58,7 +58,7 @@ class Runtime:
             except ClosedError:
                 job.close()
                 raise
-            return asyncio.run_coroutine_threadsafe(self._run_job(job), self.loop)
+            return asyncio.run_coroutine_threadsafe(job, self.loop)
 
     def run[T](self, job: Job[T]) -> T:
         """Runs a coroutine, and blocks until it ends. An interrupt cancels it."""
@@ -68,12 +68,19 @@ class Runtime:
         future = self.submit(job)
         try:
             return future.result()
+        except concurrent.futures.CancelledError:
+            raise ClosedError("the client is closed") from None
         finally:
             future.cancel()
 
     async def run_async[T](self, job: Job[T]) -> T:
         """Runs a coroutine for a task of another loop."""
-        return await asyncio.wrap_future(self.submit(job))
+        try:
+            return await asyncio.wrap_future(self.submit(job))
+        except asyncio.CancelledError:
+            if (task := asyncio.current_task()) and not task.cancelling():
+                self.check_usable()
+            raise
 
     def post(self, function: Callable[[], object]) -> None:
         """Calls a function on the loop, unless that has stopped. It takes no lock."""
@@ -95,13 +102,6 @@ class Runtime:
 
     def join(self) -> None:
         self._thread.join()
-
-    async def _run_job[T](self, job: Job[T]) -> T:
-        try:
-            return await job
-        except asyncio.CancelledError:
-            self.check_usable()
-            raise
 
     def _forget(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)
@@ -201,50 +201,57 @@ class Backoff:
 class Callback:
     """One call of an application's function, on a thread or as a task of the application's loop.
 
-    `ended` resolves on the calling loop once the function has really returned. It never raises.
+    If a function on a thread returns a coroutine, that runs as a task. `ended` resolves on the
+    calling loop once the function has really returned, and never raises.
     """
 
     def __init__(
-        self, function: Callable[[], object], app_loop: asyncio.AbstractEventLoop | None = None
+        self,
+        function: Callable[[], Any],
+        app_loop: asyncio.AbstractEventLoop | None = None,
+        *,
+        on_thread: bool = True,
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self._app_loop = app_loop
-        self._task: asyncio.Task[None] | None = None
         self.ended: asyncio.Future[None] = self._loop.create_future()
         self.result: object = None
         self.error: BaseException | None = None
-        self.owner: object = None
-        """The thread or task that runs the function."""
+        self.owner: threading.Thread | asyncio.Task[None] | None = None
         try:
-            if app_loop is None:
+            if app_loop and not on_thread:
+                app_loop.call_soon_threadsafe(self._start_task, function)
+            else:
                 self.owner = thread = threading.Thread(
                     target=self._call, args=[function], name="rollcall-callback", daemon=True
                 )
                 thread.start()
-            else:
-                app_loop.call_soon_threadsafe(self._start_task, function)
         except RuntimeError as error:
             self.error = error
             resolve(self.ended)
 
     def cancel(self) -> None:
         """Cancels a task. A thread cannot be interrupted."""
-        if self._app_loop is not None:
-            call_soon(self._app_loop, lambda: self._task and self._task.cancel())
+        if self._app_loop:
+            call_soon(
+                self._app_loop, lambda: isinstance(self.owner, asyncio.Task) and self.owner.cancel()
+            )
 
     def _call(self, function: Callable[[], object]) -> None:
         try:
-            self.result = function()
-            if inspect.iscoroutine(self.result):
-                self.result.close()
-                raise TypeError("the function returned a coroutine; use rollcall.aio and async def")
+            self.result = result = function()
+            if inspect.isawaitable(result):
+                if self._app_loop is None:
+                    raise TypeError("the function returned an awaitable; use rollcall.aio")
+                self._app_loop.call_soon_threadsafe(self._start_task, lambda: result)
+                return
         except BaseException as error:
             self.error = error
         self._end()
 
     def _start_task(self, function: Callable[[], Any]) -> None:
-        self.owner = self._task = asyncio.create_task(self._await(function))
-        self._task.add_done_callback(lambda _: self._end())
+        self.owner = asyncio.create_task(self._await(function))
+        self.owner.add_done_callback(lambda _: self._end())
 
     async def _await(self, function: Callable[[], Awaitable[object]]) -> None:
         try:
