@@ -1,4 +1,4 @@
-"""Forks, signals and the exit of the interpreter. Comments name the reports that others have had."""
+"""Forks, signals and the exit of the interpreter. Comments name the reports of other clients."""
 
 import signal
 
@@ -70,7 +70,8 @@ def test_the_exit_closes_an_open_client_silently(client, name):
         client.create_ephemeral(f"/{name}/node")
         watch = client.watch(f"/{name}")
         started = threading.Event()
-        client.group(f"/{name}/group").share(["a"], lambda _, held: (started.set(), held.lost.wait()))
+        group = client.group(f"/{name}/group")
+        group.share(["a"], lambda _, held: (started.set(), held.lost.wait()))
         started.wait()
     """
     run_script(script, name)
@@ -83,7 +84,8 @@ def test_the_exit_closes_an_open_client_silently(client, name):
 def test_work_that_never_returns_delays_the_exit_and_keeps_its_key(client, name):
     script = """
         started = threading.Event()
-        rollcall.connect().group(f"/{name}").share(["a"], lambda *_: (started.set(), time.sleep(999)))
+        group = rollcall.connect().group(f"/{name}")
+        group.share(["a"], lambda *_: (started.set(), time.sleep(999)))
         started.wait()
     """
     with start_script(script, name) as process:

@@ -138,15 +138,31 @@ _running: set[Core] = set()
 # A child retains its parent's engines, because their finalizers would act on shared sockets.
 _inherited: list[Engine] = []
 _is_forked = False
+_fork_lock = threading.Lock()
+_forks: list[threading.Event] = []
 
 
 def is_forked() -> bool:
     return _is_forked
 
 
+def _pause_before_fork() -> None:
+    _fork_lock.acquire()
+    _forks.append(resumed := threading.Event())
+    for core in _running.copy():
+        core.get_engine().runtime.pause(resumed)
+
+
+def _resume_after_fork() -> None:
+    _forks.pop().set()
+    _fork_lock.release()
+
+
 def _reset_after_fork() -> None:
     global _is_forked
     _is_forked = True
+    _forks.clear()
+    _fork_lock.release()
     _running.clear()
     for core in _cores:
         core.reset_after_fork()
@@ -161,4 +177,8 @@ def _close_all() -> None:
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_reset_after_fork)
+    os.register_at_fork(
+        before=_pause_before_fork,
+        after_in_parent=_resume_after_fork,
+        after_in_child=_reset_after_fork,
+    )

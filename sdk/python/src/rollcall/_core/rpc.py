@@ -54,6 +54,7 @@ class Channel:
             if credentials
             else grpc.insecure_channel(target, _CHANNEL_OPTIONS)
         )
+        runtime.pollers.add(self._hold_poller)
 
     async def call[R: Message](
         self, method: str, request: Message, response: type[R], timeout: float, *, is_write: bool
@@ -91,7 +92,27 @@ class Channel:
     def close(self) -> None:
         self.is_retired = True
         if not self.runtime.is_inherited:
+            self.runtime.pollers.discard(self._hold_poller)
             self.grpc.close()
+
+    def _hold_poller(self, resumed: threading.Event) -> None:
+        """Holds grpcio's polling thread in the callback of a call that is cancelled at once."""
+        caller = threading.current_thread()
+        results: queue.SimpleQueue[bool] = queue.SimpleQueue()
+
+        def hold(_: object) -> None:
+            # The callback of a call that has already ended runs on the calling thread.
+            results.put(is_poller := threading.current_thread() is not caller)
+            if is_poller:
+                resumed.wait()
+
+        stub: Any = self.grpc.unary_unary("/grpc.health.v1.Health/Check")
+        while not resumed.is_set():
+            call = stub.future(b"", wait_for_ready=True)
+            call.add_done_callback(hold)
+            call.cancel()
+            if results.get():
+                return
 
 
 class Stream:

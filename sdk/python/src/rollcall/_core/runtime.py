@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
 from ..errors import ClosedError
+from . import limits
 from .config import logger
 
 type Job[T] = Coroutine[Any, Any, T]
@@ -40,6 +41,8 @@ class Runtime:
         # The lock is reentrant, because a signal handler may call the client.
         self._lock = threading.RLock()
         self._tasks: set[asyncio.Task[Any]] = set()
+        self.pollers: set[Callable[[threading.Event], None]] = set()
+        """For each channel, a function that holds its polling thread until an event is set."""
         self.helper_threads: set[threading.Thread] = set()
         self._thread = threading.Thread(target=self._serve, name="rollcall", daemon=True)
         self._thread.start()
@@ -93,6 +96,23 @@ class Runtime:
         self._tasks.add(task)
         task.add_done_callback(self._forget)
         return task
+
+    def pause(self, resumed: threading.Event) -> None:
+        """Returns once no thread of this client is inside gRPC, and none will be until `resumed`.
+
+        gRPC skips its fork handlers while a thread polls, and then aborts in the child.
+        """
+        paused = threading.Event()
+
+        def hold() -> None:
+            for hold_poller in self.pollers:
+                hold_poller(resumed)
+            paused.set()
+            resumed.wait()
+
+        self.post(hold)
+        if not self.is_stopped:
+            paused.wait(limits.SILENCE_MAX)
 
     def stop(self) -> None:
         """Cancels all tasks, and ends the thread. Call it on the loop."""
