@@ -20,7 +20,7 @@ def test_no_thread_or_socket_outlives_close(cluster, name, caplog):
             value.get()
             watch = client.watch_instances(name)
             next(watch)
-            client.lock(f"/{name}/lock").acquire()
+            client.lock(f"/{name}/lock").acquire().release()
             client.group(f"/{name}/group").share(["a"], lambda _, held: held.lost.wait())
         assert view.stale
         assert all(event.type == "change" or event.type == "leave" for event in watch)
@@ -222,3 +222,23 @@ def test_invalid_arguments_fail_at_once(client, name):
             call()
     with pytest.raises(TypeError, match="'tag'"):
         client.register(name, port=1, tag={})
+
+
+def test_close_does_not_pass_on_a_lock_that_was_acquired_and_not_released(client, name, caplog):
+    with rollcall.connect() as own:
+        held = own.lock(f"/{name}").acquire()
+    assert held.lost and "not released" in caplog.text
+    with pytest.raises(rollcall.LockHeldError):
+        client.lock(f"/{name}", timeout=0).acquire()
+
+
+def test_close_takes_locks_away_only_after_the_drain(cluster, name):
+    own = rollcall.connect()
+    registration = own.register(name, port=1)
+    closing = threading.Thread(target=own.close)
+    with own.lock(f"/{name}").acquire() as held:
+        closing.start()
+        held.lost.wait()
+        has_drained = registration.wait(0)
+    closing.join()
+    assert has_drained

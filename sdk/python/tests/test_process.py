@@ -66,7 +66,14 @@ def test_the_exit_closes_an_open_client_silently(client, name):
     script = """
         client = rollcall.connect()
         client.register(name, port=1)
-        client.lock(f"/{name}/lock").acquire()
+        lock = client.lock(f"/{name}/lock")
+        is_held = threading.Event()
+        def hold():
+            with lock.acquire() as held:
+                is_held.set()
+                held.lost.wait()
+        threading.Thread(target=hold, daemon=True).start()
+        is_held.wait()
         client.create_ephemeral(f"/{name}/node")
         watch = client.watch(f"/{name}")
         started = threading.Event()

@@ -17,8 +17,8 @@ from .runtime import Flag, Notifier, Runtime
 class Resource:
     """Something that runs in the background until it or its client is closed."""
 
-    close_phase = 0
-    """A client closes the resources of phase 0 first, because their work may use the others."""
+    close_phase = 1
+    """A client drains its servers (0), then stops other work (1), then ends what both use (2)."""
 
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
@@ -72,7 +72,9 @@ class Engine:
         self.connection = Connection(self.runtime, config)
         self.resources: set[Resource] = set()
         self.is_closing = False
+        """True once the servers have drained. Until then, their requests may use everything."""
         self.is_closed = Flag()
+        self._close_task: asyncio.Task[None] | None = None
         self.runtime.post(lambda: self.runtime.spawn(self.connection.run()))
 
     def get_deadline(self, timeout: float | None) -> float:
@@ -83,13 +85,12 @@ class Engine:
         self.runtime.post(lambda: self._begin_close(closer))
 
     def _begin_close(self, closer: object) -> None:
-        if not self.is_closing:
-            self.is_closing = True
-            self.runtime.spawn(self._close(closer))
+        self._close_task = self._close_task or self.runtime.spawn(self._close(closer))
 
     async def _close(self, closer: object) -> None:
         try:
-            for phase in (0, 1):
+            for phase in (0, 1, 2):
+                self.is_closing = phase > 0
                 resources = [each for each in self.resources if each.close_phase == phase]
                 await asyncio.gather(*(each.close(closer) for each in resources))
             await self.connection.flush()

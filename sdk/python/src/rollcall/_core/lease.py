@@ -17,7 +17,6 @@ from ..errors import (
     InvalidArgumentError,
     LockHeldError,
     RollcallError,
-    UnauthenticatedError,
 )
 from ..v1 import coordination_pb2 as pb
 from . import limits
@@ -27,6 +26,8 @@ from .rpc import Channel, Stream
 from .runtime import Backoff, Flag, read_clock
 
 _GONE_CODES = ("SESSION_EXPIRED", "NO_NODE")
+# These fail a new place, but one that has worked waits for a new token or for free storage.
+_PASSING_CODES = ("UNAUTHENTICATED", "QUOTA_EXCEEDED")
 _RENEWAL_INTERVAL = limits.LEASE_TIMEOUT / 5
 
 
@@ -110,8 +111,7 @@ class Lease(Resource):
                 if self._is_leaving:
                     return
             except RollcallError as error:
-                # A rotated token ends a stream that has worked. The next stream has the new one.
-                can_retry = isinstance(error, UnauthenticatedError) and self._has_response
+                can_retry = self._has_response and error.code in _PASSING_CODES
                 if not error.retryable and not can_retry:
                     if self._is_leaving:
                         return
@@ -208,7 +208,7 @@ class Hold(Lease):
         """True if the owner works in a `with` block, at whose end it releases the hold."""
         self._is_blocked = False
         if request.kind == pb.HOLD_KIND_NODE:
-            self.close_phase = 1
+            self.close_phase = 2
 
     async def acquire(self, timeout: float | None) -> Grant:
         """Waits for the grant. A timeout of 0 waits only for the member's first response."""
@@ -242,13 +242,12 @@ class Hold(Lease):
     async def close(self, closer: object = None) -> None:
         if self.grant and self._first_request.kind != pb.HOLD_KIND_NODE:
             self.grant.lost.set()
-            if closer is self._owner and self._is_block:
-                # The block goes on after the close, so the place stays until its lease ends.
-                return
-            if closer is not self._owner and not await self._changed.wait_for(
-                lambda: self._is_leaving, limits.SHUTDOWN_TIMEOUT
-            ):
-                logger.warning("%s was not released in time; it ends with its lease", self.path)
+            # The owner cannot release while it waits for the close, and its work may go on.
+            timeout = 0 if closer is self._owner else limits.SHUTDOWN_TIMEOUT
+            if not await self._changed.wait_for(lambda: self._is_leaving, timeout):
+                logger.warning(
+                    "%s was not released before the close; it ends with its lease", self.path
+                )
                 return
         await self.release()
 

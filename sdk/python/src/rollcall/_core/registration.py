@@ -14,7 +14,7 @@ from typing import get_args
 
 from google.protobuf.message import Message
 
-from ..errors import ClosedError, InvalidArgumentError, RollcallError, UnauthenticatedError
+from ..errors import ClosedError, InvalidArgumentError, RollcallError
 from ..model import CheckStatus, Instance, RegisterOptions
 from ..v1 import catalog_pb2 as pb
 from . import limits
@@ -46,6 +46,8 @@ class _Link:
 
 
 class Registration(Resource):
+    close_phase = 0
+
     def __init__(
         self,
         engine: Engine,
@@ -221,7 +223,7 @@ class Registration(Resource):
                         logger.error("the registration of %s has ended: %s", self._name, error)
                     self.error = error
                     return self._changed.notify()
-                elif isinstance(error, UnauthenticatedError) or not error.retryable:
+                elif not error.retryable:
                     if not self._rejection and self._link is previous:
                         logger.warning("cannot register %s: %s; still trying", self._name, error)
                     self._rejection = error if self._link is previous else None

@@ -34,7 +34,7 @@ _STATUS_CODES = {
     grpc.StatusCode.UNIMPLEMENTED: "UNIMPLEMENTED",
     grpc.StatusCode.UNAUTHENTICATED: "UNAUTHENTICATED",
 }
-_TICK = 0.25
+_TICK = 0.5
 
 
 class Channel:
@@ -144,24 +144,27 @@ class Stream:
         open_stub: Any = channel.grpc.stream_stream if is_duplex else channel.grpc.unary_stream
         stub = open_stub(f"/rollcall.v1.{method}", response_deserializer=self._deliver)
         first = request.SerializeToString()
-        self._call = stub(
-            self._list_requests(first) if is_duplex else first,
-            metadata=channel.config.read_metadata(epoch),
-        )
-        channel.streams.add(self)
         reader = threading.Thread(target=self._read, name="rollcall-stream", daemon=True)
-        reader.start()
+        self._call: Any = None
+        try:
+            self._call = stub(
+                self._list_requests(first) if is_duplex else first,
+                metadata=channel.config.read_metadata(epoch),
+            )
+            reader.start()
+        except RuntimeError as error:
+            # The process is out of threads, which must not end a task that runs forever.
+            self.cancel()
+            text = f"cannot open a stream: {error}"
+            raise RollcallError(text, code="OVERLOADED", retryable=True) from error
+        channel.streams.add(self)
         self._runtime.helper_threads.add(reader)
 
     async def run(self, handle: Callable[[Any], None]) -> None:
         """Handles messages until the stream ends. It stays open after a hang, until `cancel`."""
         self._handle = handle
-        while not self._ended.done():
-            await asyncio.wait([self._ended], timeout=_TICK)
-            self._time_left -= _TICK
-            if self._time_left < 0:
-                text = f"{self._channel.endpoint} sends no heartbeats: it is unreachable, hung, "
-                self._end(UnavailableError(text + "or of release 0.2", retryable=True))
+        self._tick()
+        await self._ended
         if self._error is not None:
             raise self._error
 
@@ -174,8 +177,17 @@ class Stream:
             return
         self._channel.streams.discard(self)
         self._end(UnavailableError(f"the client has left {self._channel.endpoint}", retryable=True))
-        self._call.cancel()
+        if self._call is not None:
+            self._call.cancel()
         self._requests.put(None)
+
+    def _tick(self) -> None:
+        if self._time_left <= 0:
+            text = f"{self._channel.endpoint} sends no heartbeats: it is unreachable, hung, "
+            self._end(UnavailableError(text + "or of release 0.2", retryable=True))
+        elif not self._ended.done():
+            self._time_left -= _TICK
+            self._runtime.loop.call_later(_TICK, self._tick)
 
     def _list_requests(self, first: bytes) -> Iterator[bytes]:
         yield first

@@ -24,7 +24,7 @@ class ReopenError(Exception):
 class Subscription(Resource):
     """A snapshot and all later changes. Subclasses assemble them, and call `_commit`."""
 
-    close_phase = 1
+    close_phase = 2
     _method: ClassVar[str]
     _response: ClassVar[type[Message]]
 
