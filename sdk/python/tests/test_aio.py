@@ -166,3 +166,29 @@ def test_keys_are_given_up_when_their_loop_ends(client, name):
         eventually(lambda: client.group(f"/{name}").participants() == ())
     finally:
         asyncio.run(aio.close())
+
+
+@with_async_client
+async def test_a_task_is_cancelled_only_once_so_that_it_can_clean_up(aio, client, name):
+    started, steps = asyncio.Event(), []
+
+    async def work(key, held):
+        started.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            # The member's order to stop arrives during these calls.
+            for _ in range(20):
+                steps.append(await aio.put(f"/{name}/progress", key))
+
+    async with aio.group(f"/{name}/group").share(["a"], work):
+        await started.wait()
+    assert len(steps) == 20
+
+
+@with_async_client
+async def test_an_early_release_does_not_cancel_the_block(aio, client, name):
+    async with aio.lock(f"/{name}/lock") as held:
+        await held.release()
+        await aio.put(f"/{name}/after", "")
+    assert client.get(f"/{name}/after")

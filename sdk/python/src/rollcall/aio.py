@@ -333,7 +333,8 @@ class Lock:
         def interrupt() -> None:
             # The scope rejects this once the block has ended.
             with contextlib.suppress(RuntimeError):
-                scope.reschedule(0)
+                if not held._hold.is_released:
+                    scope.reschedule(0)
 
         async with await self._acquire(is_block=True) as held:
             try:

@@ -234,6 +234,7 @@ class Callback:
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self._app_loop = app_loop
+        self._is_cancelled = False
         self.ended: asyncio.Future[None] = self._loop.create_future()
         self.result: object = None
         self.error: BaseException | None = None
@@ -251,11 +252,14 @@ class Callback:
             resolve(self.ended)
 
     def cancel(self) -> None:
-        """Cancels a task. A thread cannot be interrupted."""
+        """Cancels a task, but not its cleanup. A thread cannot be interrupted."""
         if self._app_loop:
-            call_soon(
-                self._app_loop, lambda: isinstance(self.owner, asyncio.Task) and self.owner.cancel()
-            )
+            call_soon(self._app_loop, self._cancel_task)
+
+    def _cancel_task(self) -> None:
+        if isinstance(self.owner, asyncio.Task) and not self._is_cancelled:
+            self._is_cancelled = True
+            self.owner.cancel()
 
     def _call(self, function: Callable[[], object]) -> None:
         try:

@@ -92,7 +92,7 @@ class _Router[T]:
 
     def _adopt(self, balancer: Balancer) -> None:
         # A second balancer means a fork. The pools and their sockets belong to the parent.
-        if self._balancer is not None:
+        if self._balancer not in (None, balancer):
             self._lock, self._pools = threading.Lock(), OrderedDict()
         self._balancer = balancer
 
