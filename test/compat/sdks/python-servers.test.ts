@@ -1,0 +1,24 @@
+/** Runs the slow tests of the Python SDK, which start and replace uvicorn and gunicorn. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { root } from '../../../scripts/staleness.mjs';
+import { MAIN } from '../../support/clusters/processes.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { describeMissingTools } from '../../support/sdks/languages.js';
+import { COMPILE_TIMEOUT_MS } from '../../support/system/languages.js';
+
+test('the slow tests of sdk/python pass', { timeout: COMPILE_TIMEOUT_MS }, async (context) => {
+  skipIfMissing(context, describeMissingTools('python'));
+  const options = {
+    cwd: join(root, 'sdk/python'),
+    env: { ...process.env, ROLLCALL_BIN: MAIN },
+    signal: context.signal,
+  };
+  const failure = await new Promise((resolve) =>
+    execFile('uv', ['run', '--quiet', 'pytest', '-q', '-m', 'slow'], options, (error, stdout) =>
+      resolve(error && `${error.message}\n${stdout}`),
+    ),
+  );
+  expect(failure).toBeNull();
+});
