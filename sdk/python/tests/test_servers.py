@@ -114,6 +114,27 @@ def test_gunicorn_replaces_a_killed_worker_and_its_instance(client, name, start)
         view.ready(2, timeout=40)
 
 
+def test_the_old_workers_serve_through_a_reload_until_the_new_ones_do(client, name, start):
+    with start(f"import time; time.sleep(1)\n{ASGI_APP}", UVICORN_WORKERS) as server:
+        client.discover(name).ready(2, timeout=40)
+        with client.watch_instances(name) as watch:
+            next(watch)
+            server.send_signal(signal.SIGHUP)
+            states = (event.instance.state for event in watch)
+            assert next(state for state in states if state != "STARTING") == "UP"
+            assert "DRAINING" in states
+
+
+def test_a_second_server_on_a_busy_port_leaves_the_first_registered(client, name, start):
+    with start(ASGI_APP, "uvicorn app:app --port {port}"):
+        view = client.discover(name).ready(timeout=40)
+        (first,) = view.instances()
+        command = f"uvicorn app:app --port {first.port}"
+        with start(ASGI_APP, command, PORT=str(first.port), TIMEOUT="1") as second:
+            assert "already in use" in second.communicate(timeout=40)[1]
+        assert client.discover(name).instances() == (first,)
+
+
 def test_a_server_starts_during_an_outage_and_registers_afterwards(
     rollcall_cluster, rollcall_client, name, start
 ):

@@ -71,6 +71,17 @@ def test_a_redirect_to_the_instance_is_balanced_again(start):
     assert (response.url.raw_path, response.text) == (b"/new?a=1", "/shop/new?a=1")
 
 
+def test_a_relative_location_stays_relative(start):
+    http = start(lambda _: (302, {"location": "/shop/login?a=1"}, ""), base_path="/shop")
+    assert http.get("/").headers["location"] == "/login?a=1"
+
+
+def test_a_redirect_to_another_host_is_followed_without_the_credentials(start):
+    with serve(lambda request: (200, {}, str(request.headers["authorization"]))) as port:
+        http = start(lambda _: (302, {"location": f"http://127.0.0.1:{port}/"}, ""))
+        assert http.get("/", auth=("a", "b"), follow_redirects=True).text == "None"
+
+
 def test_the_connection_to_an_instance_that_has_left_is_closed(client, name, start):
     connections = []
 

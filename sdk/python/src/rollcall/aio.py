@@ -85,8 +85,12 @@ class Client(_Closable):
         @contextlib.asynccontextmanager
         async def run(_app: object = None) -> AsyncGenerator[None]:
             starting: RegisterOptions = {**options, "ready": False}
-            async with await self.register(service, port=port, wait=False, **starting) as handle:
-                state = handle._registration
+            engine, loop = self._core.get_engine(), asyncio.get_running_loop()
+            state = registration.Registration(engine, service, port, starting, loop)
+            await state.runtime.run_async(state.yield_to_port_owner())
+            with signals.starting(state, options.get("handle_signals", True)):
+                handle = Registration(state)
+            async with handle:
                 try:
                     await state.runtime.run_async(state.wait_registered(None))
                 except RollcallError as error:

@@ -98,7 +98,8 @@ class Connection:
                 timeout = deadline - time.monotonic()
                 if timeout <= 0:
                     raise self.create_timeout_error(f"send {method}")
-                return await channel.call(method, request, response, timeout, is_write=is_write)
+                data = channel.open_data_channel()
+                return await data.call(method, request, response, timeout, is_write=is_write)
             except asyncio.CancelledError:
                 if self.runtime.is_stopped and is_write:
                     raise ClosedError("the client is closed", outcome="unknown") from None

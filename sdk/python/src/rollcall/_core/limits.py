@@ -7,6 +7,8 @@ HEARTBEAT_MS = 1000
 SILENCE_MAX = 3.0
 # A large message extends that time, down to a link of 128 kbit/s.
 SLOWEST_BYTES_PER_SECOND = 16 * 1024
+# A stream waits this much longer while other traffic may fill its connection.
+CONGESTION_MAX = 60.0
 MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 # A client adopts another cluster once its own has been absent for this long.
 EPOCH_TIMEOUT = 10.0
@@ -19,6 +21,7 @@ EVENT_OVERHEAD_BYTES = 4096
 
 DRAIN_CONFIRMATION_TIMEOUT = 3.0
 UNCONFIRMED_DRAIN_WAIT = 0.25
+SUCCESSOR_TIMEOUT = 20.0
 CHECK_OUTPUT_BYTES_MAX = 4096
 # The time that work under a lock or key gets to return when the client closes.
 SHUTDOWN_TIMEOUT = 7.0

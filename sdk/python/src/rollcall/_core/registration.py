@@ -10,6 +10,7 @@ import socket
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 from typing import get_args
 
 from google.protobuf.message import Message
@@ -79,6 +80,13 @@ class Registration(Resource):
         self._drain_task: asyncio.Task[None] | None = None
         self._drain_wait: float | None = None
         self._is_closing = False
+        self._earlier_siblings = _list_sibling_workers()
+
+    async def yield_to_port_owner(self) -> None:
+        """Keeps a second server, which is about to fail on a busy port, from taking the ID."""
+        host = self._options.get("listen_address", "localhost")
+        if not self._request.worker and not self._request.takeover:
+            self._request.if_free = await _is_listening(host, self._request.port)
 
     async def wait_registered(self, timeout: float | None) -> None:
         await self._wait(lambda: self.instance, timeout, f"register {self._name}")
@@ -114,10 +122,7 @@ class Registration(Resource):
             # An address that the application has set may be reachable only from outside.
             local = self._options.get("listen_address", "localhost")
             for host in [local] * ("address" in self._options) + [self.instance.address]:
-                with contextlib.suppress(OSError):
-                    async with asyncio.timeout(1):
-                        _, writer = await asyncio.open_connection(host, self.instance.port)
-                    writer.close()
+                if await _is_listening(host, self.instance.port):
                     self._is_ready = True
                     return self._changed.notify()
             if not has_warned and time.monotonic() - started_at > limits.READY_TIMEOUT:
@@ -132,6 +137,39 @@ class Registration(Resource):
     def start_drain(self) -> asyncio.Task[None]:
         self._drain_task = self._drain_task or self.runtime.spawn(self._drain())
         return self._drain_task
+
+    async def drain_after_successors(self) -> None:
+        """Drains once the workers that gunicorn has just forked serve, or after 20 s.
+
+        In a reload, gunicorn stops the old workers before the new ones have loaded the application.
+        """
+        deadline = time.monotonic() + limits.SUCCESSOR_TIMEOUT
+        arrived = set(self._earlier_siblings)
+        with contextlib.suppress(RollcallError):
+            while self.instance and not self._options.get("id") and time.monotonic() < deadline:
+                if _list_sibling_workers() <= arrived:
+                    break
+                arrived |= await self._list_started_workers()
+                await asyncio.sleep(0.1)
+        await self.drain()
+
+    async def _list_started_workers(self) -> set[str]:
+        own, workers = self._request, set[str]()
+        request = pb.InstancesRequest(service=own.service, applies_splits=True, inspect_only=True)
+        while True:
+            deadline = time.monotonic() + 1
+            page = await self.connection.call(
+                "Catalog/Instances", request, pb.InstancesResponse, deadline, is_write=False
+            )
+            workers |= {
+                it.id.rpartition("-")[2]
+                for it in page.instances
+                if (it.address, it.port) == (own.address, own.port)
+                and it.state != pb.INSTANCE_STATE_STARTING
+            }
+            if not page.next_after:
+                return workers
+            request.after = page.next_after
 
     async def close(self, closer: object = None) -> None:
         self._is_closing = True
@@ -261,6 +299,8 @@ class Registration(Resource):
             if self._link:
                 self._link.close()
             self._link = link
+        # A later attempt that is cancelled may already have taken the instance over.
+        self._request.keep_on_cancel = True
         request, is_replaced = self._request, response.status == pb.REGISTRATION_STATUS_REPLACED
         if is_replaced and not request.if_free:
             logger.warning("%s has taken the ID of %s", response.instance.url, self._name)
@@ -358,6 +398,26 @@ class Registration(Resource):
         finally:
             if call:
                 call.cancel()
+
+
+async def _is_listening(host: str, port: int) -> bool:
+    with contextlib.suppress(OSError):
+        async with asyncio.timeout(1):
+            _, writer = await asyncio.open_connection(host, port)
+        writer.close()
+        return True
+    return False
+
+
+def _list_sibling_workers() -> set[str]:
+    """Returns the PIDs of all workers if this process is one of gunicorn on Linux."""
+    if os.environ.get("SERVER_SOFTWARE", "").startswith("gunicorn"):
+        with contextlib.suppress(OSError):
+            parent = os.getppid()
+            # The master has the same environment, but its parent runs another program.
+            if Path(f"/proc/{parent}/exe").samefile("/proc/self/exe"):
+                return set(Path(f"/proc/{parent}/task/{parent}/children").read_text().split())
+    return set()
 
 
 def _create_request(service: str, port: int, options: RegisterOptions) -> pb.RegisterStreamRequest:

@@ -46,6 +46,9 @@ class Channel:
         self.endpoint = endpoint
         self.streams: set[Stream] = set()
         self.is_retired = False
+        self.control: Channel | None = None
+        """On a data channel: the channel that shows whether the member is alive."""
+        self._data: Channel | None = None
         self._reads: set[Any] = set()
         self._writes: set[Any] = set()
         target, credentials = f"dns:///{endpoint}", config.read_credentials()
@@ -55,6 +58,18 @@ class Channel:
             else grpc.insecure_channel(target, _CHANNEL_OPTIONS)
         )
         runtime.pollers.add(self._hold_poller)
+
+    def open_data_channel(self) -> Channel:
+        """Returns a second connection, so that large values delay no heartbeat and no renewal."""
+        if self._data is None and not self.is_retired:
+            self._data = Channel(self.runtime, self.config, self.endpoint)
+            self._data.control = self
+        return self._data or self
+
+    def may_be_congested(self) -> bool:
+        """Returns whether another call or stream may be delaying the messages of a data channel."""
+        is_busy = self._reads or self._writes or any(it.time_left > 0 for it in self.streams)
+        return bool(self.control and is_busy)
 
     async def call[R: Message](
         self, method: str, request: Message, response: type[R], timeout: float, *, is_write: bool
@@ -82,6 +97,8 @@ class Channel:
     def retire(self) -> None:
         """Ends streams and reads. Writes finish first, because their outcome would be unknown."""
         self.is_retired = True
+        if self._data:
+            self._data.retire()
         for stream in list(self.streams):
             stream.cancel()
         for call in self._reads:
@@ -139,7 +156,7 @@ class Stream:
         self._handle: Callable[[Any], None] | None = None
         self._ended: asyncio.Future[None] = self._runtime.loop.create_future()
         self._error: Exception | None = None
-        self._time_left = limits.SILENCE_MAX
+        self.time_left = limits.SILENCE_MAX
         self._requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         open_stub: Any = channel.grpc.stream_stream if is_duplex else channel.grpc.unary_stream
         stub = open_stub(f"/rollcall.v1.{method}", response_deserializer=self._deliver)
@@ -182,11 +199,13 @@ class Stream:
         self._requests.put(None)
 
     def _tick(self) -> None:
-        if self._time_left <= 0:
+        if self.time_left <= 0 and (
+            self.time_left <= -limits.CONGESTION_MAX or not self._channel.may_be_congested()
+        ):
             text = f"{self._channel.endpoint} sends no heartbeats: it is unreachable, hung, "
             self._end(UnavailableError(text + "or of release 0.2", retryable=True))
         elif not self._ended.done():
-            self._time_left -= _TICK
+            self.time_left -= _TICK
             self._runtime.loop.call_later(_TICK, self._tick)
 
     def _list_requests(self, first: bytes) -> Iterator[bytes]:
@@ -218,10 +237,10 @@ class Stream:
             return
         try:
             message: Any = self._response.FromString(data)
-            self._time_left = limits.SILENCE_MAX
+            self.time_left = limits.SILENCE_MAX
             if message.HasField("heartbeat"):
                 size = message.heartbeat.next_message_bytes
-                self._time_left += size / limits.SLOWEST_BYTES_PER_SECOND
+                self.time_left += size / limits.SLOWEST_BYTES_PER_SECOND
             else:
                 self._handle(message)
         except DecodeError:

@@ -14,6 +14,7 @@ from collections.abc import Callable, Generator
 from types import FrameType
 from typing import Any
 
+from ..errors import ClosedError
 from . import limits
 from .registration import Registration
 
@@ -95,7 +96,8 @@ def _can_delay(handler: object) -> bool:
 
 def _drain(registrations: list[Registration], number: int) -> None:
     for registration in registrations:
-        registration.runtime.post(registration.start_drain)
+        with contextlib.suppress(ClosedError):
+            registration.runtime.submit(registration.drain_after_successors())
     for registration in registrations:
         registration.drained.wait()
     if sys.platform == "win32":

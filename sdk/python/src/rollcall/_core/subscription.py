@@ -106,7 +106,9 @@ class Subscription(Resource):
         self._is_member_stale = self._is_partial = False
         request = self._create_request()
         epoch = self._epoch if self._revision else ""
-        return Stream(channel, self._method, request, self._response, epoch=epoch)
+        return Stream(
+            channel.open_data_channel(), self._method, request, self._response, epoch=epoch
+        )
 
     def _handle(self, message: Any) -> None:
         self._stream_epoch = message.cluster_epoch or self._stream_epoch

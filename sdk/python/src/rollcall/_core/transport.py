@@ -60,10 +60,15 @@ class _Router[T]:
         self._port_name = port_name
         context = httpx.create_ssl_context(verify)
         self._create: Callable[[], T] = lambda: create(verify=context, limits=_LIMITS)
+        self.direct = self._create()
+        """Follows the redirects that lead away from the service."""
         self._balancer: Balancer | None = None
         self._lock = threading.Lock()
         self._pools: OrderedDict[Endpoint, _Pool[T]] = OrderedDict()
         self._sweep_at = 0.0
+
+    def is_foreign_redirect(self, request: httpx.Request) -> bool:
+        return "rollcall_redirected" in request.extensions and request.url.host not in self._hosts
 
     def start(
         self, balancer: Balancer, request: httpx.Request, tried: list[Endpoint]
@@ -94,6 +99,7 @@ class _Router[T]:
         # A second balancer means a fork. The pools and their sockets belong to the parent.
         if self._balancer not in (None, balancer):
             self._lock, self._pools = threading.Lock(), OrderedDict()
+            self.direct = self._create()
         self._balancer = balancer
 
     def rewrite(self, request: httpx.Request, pool: _Pool[T]) -> httpx.Request:
@@ -229,8 +235,12 @@ def _rewrite_location[T](location: str, request: httpx.Request, pool: _Pool[T]) 
         rest = target.raw_path.removeprefix(pool.base)
         is_own = (target.scheme, target.netloc) == (pool.url.scheme, pool.url.netloc)
         if not is_own or not target.raw_path.startswith(pool.base) or rest[:1] not in b"/?":
+            # httpx passes the extensions on to the request that follows the redirect.
+            request.extensions["rollcall_redirected"] = True
             return str(target)
         path = rest if rest.startswith(b"/") else b"/" + rest
+        if not httpx.URL(location).host and not path.startswith(b"//"):
+            return path.decode() + (f"#{target.fragment}" if target.fragment else "")
         return str(request.url.copy_with(raw_path=path, fragment=target.fragment or None))
     except httpx.InvalidURL:
         return location
@@ -257,6 +267,8 @@ class Transport(httpx.BaseTransport):
         self._router = _Router(service, port_name, verify, httpx.HTTPTransport)
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
+        if self._router.is_foreign_redirect(request):
+            return self._router.direct.handle_request(request)
         attempts = _Attempts(request)
         while True:
             try:
@@ -276,7 +288,7 @@ class Transport(httpx.BaseTransport):
                     raise
 
     def close(self) -> None:
-        for transport in self._router.take_unused(is_closing=True):
+        for transport in (self._router.direct, *self._router.take_unused(is_closing=True)):
             transport.close()
 
 
@@ -292,6 +304,8 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         self._router = _Router(service, port_name, verify, httpx.AsyncHTTPTransport)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+        if self._router.is_foreign_redirect(request):
+            return await self._router.direct.handle_async_request(request)
         attempts = _Attempts(request)
         while True:
             try:
@@ -312,5 +326,5 @@ class AsyncTransport(httpx.AsyncBaseTransport):
                     raise
 
     async def aclose(self) -> None:
-        for transport in self._router.take_unused(is_closing=True):
+        for transport in (self._router.direct, *self._router.take_unused(is_closing=True)):
             await transport.aclose()

@@ -1024,7 +1024,7 @@ class ResetPrimaryResponse(_message.Message):
     def __init__(self, revision: _Optional[int] = ...) -> None: ...
 
 class RegisterStreamRequest(_message.Message):
-    __slots__ = ("service", "id", "address", "port", "protocol", "weight", "zone", "tags", "state", "ports", "base_path", "takeover", "session_timeout_ms", "grace_ms", "label", "checks", "host", "if_free", "heartbeat_interval_ms", "hostname", "worker", "listen_address", "route_address")
+    __slots__ = ("service", "id", "address", "port", "protocol", "weight", "zone", "tags", "state", "ports", "base_path", "takeover", "session_timeout_ms", "grace_ms", "label", "checks", "host", "if_free", "heartbeat_interval_ms", "hostname", "worker", "listen_address", "route_address", "keep_on_cancel")
     class TagsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1062,6 +1062,7 @@ class RegisterStreamRequest(_message.Message):
     WORKER_FIELD_NUMBER: _ClassVar[int]
     LISTEN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ROUTE_ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    KEEP_ON_CANCEL_FIELD_NUMBER: _ClassVar[int]
     service: str
     id: str
     address: str
@@ -1085,7 +1086,8 @@ class RegisterStreamRequest(_message.Message):
     worker: str
     listen_address: str
     route_address: str
-    def __init__(self, service: _Optional[str] = ..., id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., weight: _Optional[int] = ..., zone: _Optional[str] = ..., tags: _Optional[_Mapping[str, str]] = ..., state: _Optional[_Union[InstanceState, str]] = ..., ports: _Optional[_Mapping[str, int]] = ..., base_path: _Optional[str] = ..., takeover: _Optional[bool] = ..., session_timeout_ms: _Optional[int] = ..., grace_ms: _Optional[int] = ..., label: _Optional[str] = ..., checks: _Optional[_Iterable[_Union[CheckReport, _Mapping]]] = ..., host: _Optional[str] = ..., if_free: _Optional[bool] = ..., heartbeat_interval_ms: _Optional[int] = ..., hostname: _Optional[str] = ..., worker: _Optional[str] = ..., listen_address: _Optional[str] = ..., route_address: _Optional[str] = ...) -> None: ...
+    keep_on_cancel: bool
+    def __init__(self, service: _Optional[str] = ..., id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., weight: _Optional[int] = ..., zone: _Optional[str] = ..., tags: _Optional[_Mapping[str, str]] = ..., state: _Optional[_Union[InstanceState, str]] = ..., ports: _Optional[_Mapping[str, int]] = ..., base_path: _Optional[str] = ..., takeover: _Optional[bool] = ..., session_timeout_ms: _Optional[int] = ..., grace_ms: _Optional[int] = ..., label: _Optional[str] = ..., checks: _Optional[_Iterable[_Union[CheckReport, _Mapping]]] = ..., host: _Optional[str] = ..., if_free: _Optional[bool] = ..., heartbeat_interval_ms: _Optional[int] = ..., hostname: _Optional[str] = ..., worker: _Optional[str] = ..., listen_address: _Optional[str] = ..., route_address: _Optional[str] = ..., keep_on_cancel: _Optional[bool] = ...) -> None: ...
 
 class RegisterStreamResponse(_message.Message):
     __slots__ = ("instance", "state", "revision", "status", "heartbeat", "cluster_epoch")
