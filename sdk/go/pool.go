@@ -1,6 +1,7 @@
 package rollcall
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"path"
@@ -67,9 +68,9 @@ func (p *pool) resolve(requested *url.URL) *url.URL {
 	return &u
 }
 
-// rewriteLocation does what a reverse proxy does. A location below the base path becomes a URL of
-// the service, which is balanced again, and any other becomes absolute.
-func (p *pool) rewriteLocation(response *http.Response, sent, requested *url.URL) {
+// rewriteLocation does what a reverse proxy does. A location below the base path becomes a path
+// without a host, which stays valid for a gateway's client too. Any other becomes absolute.
+func (p *pool) rewriteLocation(response *http.Response, sent *url.URL) {
 	location := response.Header["Location"]
 	if len(location) == 0 {
 		return
@@ -81,7 +82,11 @@ func (p *pool) rewriteLocation(response *http.Response, sent, requested *url.URL
 	rest, isBelow := strings.CutPrefix(target.Path, p.base.Path)
 	if isBelow && (rest == "" || rest[0] == '/') && target.Scheme == sent.Scheme && target.Host == sent.Host {
 		target.RawPath = strings.TrimPrefix(target.EscapedPath(), p.base.EscapedPath())
-		target.Scheme, target.Host, target.Path = requested.Scheme, requested.Host, rest
+		target.Scheme, target.Host, target.Path = "", "", cmp.Or(rest, "/")
 	}
 	location[0] = target.String()
+	// A leading "//" would be parsed as a host.
+	if strings.HasPrefix(location[0], "//") {
+		location[0] = "/." + location[0]
+	}
 }

@@ -205,7 +205,7 @@ func (a *attempt) send(p *pool, request *http.Request, body io.ReadCloser) (*htt
 	} else if response.StatusCode >= 400 {
 		a.result = clientError
 	}
-	p.rewriteLocation(response, outgoing.URL, request.URL)
+	p.rewriteLocation(response, outgoing.URL)
 	a.endpoint.responding.Add(1)
 	a.ReadCloser, response.Request = response.Body, request
 	if response.Body == http.NoBody {

@@ -111,6 +111,19 @@ func TestTransport(t *testing.T) {
 		}
 	})
 
+	t.Run("a redirect within the service names no host, so a gateway can pass it on", func(t *testing.T) {
+		serve(t, client, "login", &rollcall.RegisterOptions{BasePath: "/app"}, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Location", "http://"+r.Host+r.URL.Query().Get("to"))
+			w.WriteHeader(http.StatusFound)
+		})
+		transport := newClient(t, "login", 1).Transport
+		for to, want := range map[string]string{"/app/in": "/in", "/app": "/", "/app//other.invalid": "/.//other.invalid"} {
+			response := must(transport.RoundTrip(must(http.NewRequest(http.MethodGet, "http://login/?to="+to, nil))))
+			response.Body.Close()
+			expectEqual(t, response.Header.Get("Location"), want)
+		}
+	})
+
 	t.Run("an instance with an unread response gets no further call beside an idle one", func(t *testing.T) {
 		serve(t, client, "load", nil, respondWith("a"))
 		serve(t, client, "load", nil, respondWith("b"))
