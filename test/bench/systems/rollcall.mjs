@@ -372,8 +372,8 @@ class Rollcall {
   }
 
   /** Returns functions that change the instances of a service, and the call that subscribes to it. */
-  async openRegistry(service) {
-    const client = this.#build.connect(this.endpoints, { timeoutMs: 60_000 });
+  async openRegistry(service, endpoints = this.endpoints) {
+    const client = this.#build.connect(endpoints, { timeoutMs: 60_000 });
     const registrations = new Map();
     return {
       register: async ({ id, address, port, tags }) => {

@@ -1,0 +1,29 @@
+// The benchmark is a module of its own, so that the SDK does not depend on etcd's client.
+module rollcall.invalid/rollcall.git/test/bench/sdks/go
+
+go 1.27
+
+require (
+	go.etcd.io/etcd/client/v3 v3.7.4
+	golang.org/x/sys v0.49.0
+	rollcall.invalid/rollcall.git/sdk/go v0.0.0
+)
+
+require (
+	github.com/coreos/go-semver v0.3.1 // indirect
+	github.com/coreos/go-systemd/v22 v22.7.0 // indirect
+	github.com/golang/protobuf v1.5.4 // indirect
+	github.com/grpc-ecosystem/grpc-gateway/v2 v2.29.0 // indirect
+	go.etcd.io/etcd/api/v3 v3.7.4 // indirect
+	go.etcd.io/etcd/client/pkg/v3 v3.7.4 // indirect
+	go.uber.org/multierr v1.11.0 // indirect
+	go.uber.org/zap v1.27.1 // indirect
+	golang.org/x/net v0.62.0 // indirect
+	golang.org/x/text v0.43.0 // indirect
+	google.golang.org/genproto/googleapis/api v0.0.0-20260921155816-b14227669459 // indirect
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20260921155816-b14227669459 // indirect
+	google.golang.org/grpc v1.86.0 // indirect
+	google.golang.org/protobuf v1.36.12 // indirect
+)
+
+replace rollcall.invalid/rollcall.git/sdk/go => ../../../../sdk/go
