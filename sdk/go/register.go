@@ -216,6 +216,8 @@ func (r *Registration) handle(s *registerStream, holder **registerStream, respon
 	if *holder = nil; s.isRegistered {
 		*holder, r.instance = s, newInstance(response.Instance)
 		r.request.Id, r.request.Address, r.request.Takeover = r.instance.ID, r.instance.Address, false
+		// Leaving a slow member must not deregister the instance, which it may have taken over.
+		r.request.KeepOnCancel = true
 	}
 	if r.request.IfFree = !s.isRegistered; r.request.IfFree {
 		r.client.background.Go(func() {

@@ -5808,7 +5808,10 @@ type RegisterStreamRequest struct {
 	ListenAddress string `protobuf:"bytes,22,opt,name=listen_address,json=listenAddress,proto3" json:"listen_address,omitempty"`
 	// Without `address`: the local IP address of the client's route to this member. It replaces the
 	// source address of the call as the default, which may be that of a proxy.
-	RouteAddress  string `protobuf:"bytes,23,opt,name=route_address,json=routeAddress,proto3" json:"route_address,omitempty"`
+	RouteAddress string `protobuf:"bytes,23,opt,name=route_address,json=routeAddress,proto3" json:"route_address,omitempty"`
+	// If true, cancelling the call leaves the instance registered for the session timeout. Set it when
+	// you reopen a stream: a member that is too slow for you may already have taken the instance over.
+	KeepOnCancel  bool `protobuf:"varint,24,opt,name=keep_on_cancel,json=keepOnCancel,proto3" json:"keep_on_cancel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6020,6 +6023,13 @@ func (x *RegisterStreamRequest) GetRouteAddress() string {
 		return x.RouteAddress
 	}
 	return ""
+}
+
+func (x *RegisterStreamRequest) GetKeepOnCancel() bool {
+	if x != nil {
+		return x.KeepOnCancel
+	}
+	return false
 }
 
 type isRegisterStreamRequest_WeightSet interface {
@@ -7835,7 +7845,7 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"2\n" +
 	"\x14ResetPrimaryResponse\x12\x1a\n" +
-	"\brevision\x18\x01 \x01(\x04R\brevision\"\xb0\a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\"\xd6\a\n" +
 	"\x15RegisterStreamRequest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -7860,7 +7870,8 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\bhostname\x18\x14 \x01(\tR\bhostname\x12\x16\n" +
 	"\x06worker\x18\x15 \x01(\tR\x06worker\x12%\n" +
 	"\x0elisten_address\x18\x16 \x01(\tR\rlistenAddress\x12#\n" +
-	"\rroute_address\x18\x17 \x01(\tR\frouteAddress\x1a7\n" +
+	"\rroute_address\x18\x17 \x01(\tR\frouteAddress\x12$\n" +
+	"\x0ekeep_on_cancel\x18\x18 \x01(\bR\fkeepOnCancel\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
