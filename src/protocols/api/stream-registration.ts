@@ -59,6 +59,8 @@ export interface RegistrationStream {
   /** Ends the stream with an error. Nothing is sent afterwards. */
   fail(error: RollcallError): void;
   unsentBytes(): number;
+  /** Returns true while the client seems frozen or cut off. Its session is then not touched. */
+  isSilent(): boolean;
 }
 
 /**
@@ -316,6 +318,7 @@ export class StreamRegistration {
         else this.#stream.fail(error);
       },
       unsentBytes: () => this.#stream.unsentBytes(),
+      isSilent: () => this.#stream.isSilent(),
     });
   }
 
@@ -375,6 +378,7 @@ interface AttemptEvents {
   lost(): void;
   failed(error: RollcallError): void;
   unsentBytes(): number;
+  isSilent(): boolean;
 }
 
 /**
@@ -564,9 +568,10 @@ class RegistrationAttempt implements CallSink {
     this.#nextSeq = lastSeq + 1;
     this.#register();
     const expiryMs = graceMs > 0 ? Math.min(timeoutMs, graceMs) : timeoutMs;
-    this.#stopTouching = this.#context.ticker.add(expiryMs / TOUCHES_PER_TIMEOUT, () =>
-      this.#attachment.submit([{ type: 'touch', number: ++this.#touches }]),
-    );
+    this.#stopTouching = this.#context.ticker.add(expiryMs / TOUCHES_PER_TIMEOUT, () => {
+      if (this.#events.isSilent()) return;
+      this.#attachment.submit([{ type: 'touch', number: ++this.#touches }]);
+    });
   }
 
   #register(): void {

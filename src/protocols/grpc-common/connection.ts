@@ -110,6 +110,8 @@ export class Connection implements CallConnection {
   #window: ReceiveWindow | undefined;
   /** Set while a keepalive ping is waiting for its response. */
   #pingTimer: NodeJS.Timeout | undefined;
+  #pingsFrequently = false;
+  isPingOverdue = false;
   #bytesRead = 0;
   #bytesWritten = 0;
   /** Whether the connection had unsent data at the last check. */
@@ -303,8 +305,12 @@ export class Connection implements CallConnection {
     this.#idleChecks = bytesRead === this.#bytesRead ? this.#idleChecks + 1 : 0;
     this.#bytesRead = bytesRead;
     const isUnused = this.#isAuthorized && this.#calls === 0;
-    if (this.#idleChecks >= (isUnused ? IDLE_KEEPALIVE_FACTOR : 1) * CHECKS_PER_KEEPALIVE - 1)
-      this.#sendPing();
+    const idleChecksMax = (isUnused ? IDLE_KEEPALIVE_FACTOR : 1) * CHECKS_PER_KEEPALIVE - 1;
+    if (this.#idleChecks >= idleChecksMax || (this.#pingsFrequently && !isUnused)) this.#sendPing();
+  }
+
+  pingFrequently(): void {
+    this.#pingsFrequently = true;
   }
 
   /**
@@ -330,6 +336,7 @@ export class Connection implements CallConnection {
       if (error !== null) return;
       clearTimeout(this.#pingTimer);
       this.#pingTimer = undefined;
+      this.isPingOverdue = false;
     };
     // Node.js sends no ping after a GOAWAY of either side, although the open calls continue.
     // SETTINGS must be acknowledged too.
@@ -344,6 +351,7 @@ export class Connection implements CallConnection {
    */
   #awaitPingAck(steps: number): void {
     const { bytesRead } = this.#socket;
+    this.isPingOverdue = steps < PING_TIMEOUT_STEPS;
     const onStepElapsed = (): void => {
       if (this.#socket.bytesRead > bytesRead) this.#awaitPingAck(PING_TIMEOUT_STEPS);
       else if (steps > 1) this.#awaitPingAck(steps - 1);

@@ -66,6 +66,10 @@ export interface CallConnection {
   reserveRequestBytes(bytes: number): boolean;
   /** Called with the size of each chunk of a message that arrives in several. */
   onTransfer(bytes: number): void;
+  /** Pings the client at every check while it has calls, so that `isPingOverdue` is prompt. */
+  pingFrequently(): void;
+  /** Whether the client has sent nothing for a part of the keepalive timeout after a ping. */
+  readonly isPingOverdue: boolean;
 }
 
 export interface CallOptions {

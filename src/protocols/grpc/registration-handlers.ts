@@ -38,11 +38,13 @@ export function handleRegisterStream(
       send: (message) => writer.write(codec('RegisterStreamResponse').encode(message)),
       fail: longCall.fail,
       unsentBytes: () => writer.backpressureBytes(),
+      isSilent: () => call.connection.isPingOverdue,
     },
   );
   if (result instanceof RollcallError) return result;
   const registration = result;
   longCalls.add(longCall);
+  if (call.request.heartbeatIntervalMs > 0) call.connection.pingFrequently();
   const cancelReason = call.request.keepOnCancel ? 'local' : 'left';
   call.on('cancelled', () => close(call.isCancelled ? cancelReason : call.endedBy));
   return undefined;

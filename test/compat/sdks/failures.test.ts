@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, type TestContext, test } from 'vitest';
+import { getDisplayState } from '../../../src/common/model/instance.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
@@ -171,6 +172,19 @@ test.concurrent('a program that was paused learns what it has lost', async (cont
     await using _ = await client.discover(service).ready();
     await program.end();
     expect([successor.signal.aborted, findOverlaps([share])]).toEqual([false, []]);
+  });
+});
+
+test.concurrent('a frozen server is a suspect within 15 s, and returns', async (context) => {
+  const { client, workloads } = await setUp(context, 1);
+  await forEach(workloads, async ({ program, language, service }) => {
+    const readStates = async () => (await client.instances(service)).instances.map(getDisplayState);
+    program.signal('SIGSTOP');
+    await sleep(15_000);
+    const states = await readStates();
+    program.signal('SIGCONT');
+    expect(states, language).toEqual(['SUSPECT']);
+    await eventually(async () => expect(await readStates()).toEqual(['UP']));
   });
 });
 
