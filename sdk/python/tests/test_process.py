@@ -1,6 +1,8 @@
 """Forks, signals and the exit of the interpreter. Comments name the reports of other clients."""
 
 import signal
+import subprocess
+import sys
 
 import pytest
 from support import eventually, run_script, start_script
@@ -156,3 +158,17 @@ def test_closing_the_last_registration_restores_the_signal_handlers(client, name
     with client.register(name, port=1):
         assert signal.getsignal(signal.SIGTERM) != before
     assert signal.getsignal(signal.SIGTERM) == before
+
+
+def test_a_process_that_gevent_has_patched_gets_an_error_instead_of_a_hang(cluster):
+    script = """
+from gevent import monkey
+monkey.patch_all()
+import rollcall
+try:
+    rollcall.connect().get("/")
+except rollcall.InvalidArgumentError as error:
+    print(error)
+"""
+    result = subprocess.run([sys.executable, "-c", script], capture_output=True, timeout=30)
+    assert (b"gevent has replaced" in result.stdout, result.returncode) == (True, 0)

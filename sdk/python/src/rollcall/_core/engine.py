@@ -4,11 +4,12 @@ import asyncio
 import atexit
 import contextlib
 import os
+import sys
 import threading
 import time
 import weakref
 
-from ..errors import ClosedError, RollcallError
+from ..errors import ClosedError, InvalidArgumentError, RollcallError
 from .config import Config
 from .connection import Connection
 from .runtime import Flag, Notifier, Runtime
@@ -68,6 +69,7 @@ class Engine:
     """The running parts of a client in one process."""
 
     def __init__(self, config: Config) -> None:
+        _require_native_threads()
         self.runtime = Runtime()
         self.connection = Connection(self.runtime, config)
         self.resources: set[Resource] = set()
@@ -97,6 +99,16 @@ class Engine:
         finally:
             self.runtime.stop()
             self.is_closed.set()
+
+
+def _require_native_threads() -> None:
+    """grpcio blocks its threads in C, which would stop every greenlet of the process."""
+    monkey = sys.modules.get("gevent.monkey")
+    if monkey and monkey.is_module_patched("threading"):
+        raise InvalidArgumentError(
+            "the SDK needs native threads, which gevent has replaced in this process: register in "
+            "gunicorn's `when_ready` and call through the agent, or use another worker class"
+        )
 
 
 class Core:
