@@ -24,8 +24,7 @@ function respondWithHttp({ headers }, response) {
   setTimeout(() => response.end(), Number(headers['work-ms'] ?? 0));
 }
 
-function noteFirstCall({ method }) {
-  if (method === 'OPTIONS') return;
+function noteFirstCall() {
   server.off('request', noteFirstCall);
   writeFileSync(calledFile, '');
 }
