@@ -1,6 +1,7 @@
 package rollcall
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -83,7 +85,7 @@ func (t *transport) balance(request *http.Request) (*http.Response, error) {
 		if !isUnsent {
 			sent++
 		}
-		isBodyUsed := a.upload != nil && !a.upload.reclaim()
+		isBodyUsed := hasContent(body) && (a.upload == nil || !a.upload.reclaim())
 		if isBodyUsed {
 			body = nil
 		}
@@ -178,7 +180,7 @@ type attempt struct {
 
 func (a *attempt) send(p *pool, request *http.Request, body io.ReadCloser) (*http.Response, error) {
 	// The trace costs time, and a plain GET needs it for nothing that a dial error does not show.
-	ctx, hasBody := a.ctx, body != nil && body != http.NoBody
+	ctx, hasBody := a.ctx, hasContent(body)
 	if hasBody || !isIdempotent(request) || p.base.Scheme == "https" {
 		ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 			GetConn: func(string) { a.isConnecting.Store(true) },
@@ -190,7 +192,10 @@ func (a *attempt) send(p *pool, request *http.Request, body io.ReadCloser) (*htt
 	if outgoing.Host == request.URL.Host {
 		outgoing.Host = ""
 	}
-	if hasBody {
+	// net/http sends a body in one write with the headers only if it sees that it is in memory. Such
+	// a body needs no upload: it cannot fail, and GetBody supplies it again.
+	outgoing.Body = body
+	if hasBody && (request.GetBody == nil || !isInMemory(body)) {
 		a.upload = &upload{body: body, attempt: a}
 		outgoing.Body = a.upload
 	}
@@ -216,6 +221,23 @@ func (a *attempt) send(p *pool, request *http.Request, body io.ReadCloser) (*htt
 		response.Body = a
 	}
 	return response, nil
+}
+
+func hasContent(body io.ReadCloser) bool { return body != nil && body != http.NoBody }
+
+var nopCloserType = reflect.TypeOf(io.NopCloser(new(bytes.Reader)))
+
+// isInMemory reports whether a body is one that http.NewRequest makes of bytes or a string.
+func isInMemory(body io.ReadCloser) bool {
+	value := reflect.ValueOf(body)
+	if value.Type() != nopCloserType {
+		return false
+	}
+	switch value.Field(0).Interface().(type) {
+	case *bytes.Buffer, *bytes.Reader, *strings.Reader:
+		return true
+	}
+	return false
 }
 
 // classify says whether an error is the fault of the instance.

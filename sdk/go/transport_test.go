@@ -28,6 +28,16 @@ func (b *streamBody) Read(buffer []byte) (int, error) {
 	return b.reader.Read(buffer)
 }
 
+type writeCounter struct {
+	net.Conn
+	writes *atomic.Int32
+}
+
+func (c writeCounter) Write(buffer []byte) (int, error) {
+	c.writes.Add(1)
+	return c.Conn.Write(buffer)
+}
+
 func echo(w http.ResponseWriter, r *http.Request) { w.Write(must(io.ReadAll(r.Body))) }
 
 func TestTransport(t *testing.T) {
@@ -48,6 +58,32 @@ func TestTransport(t *testing.T) {
 			expectEqual(t, readBody(caller.Post("http://unsent/", "", body)), "order")
 			eventually(t, func() bool { return body.closes.Load() == 1 })
 		}
+	})
+
+	t.Run("a POST from memory that reaches no instance goes to another, with or without GetBody", func(t *testing.T) {
+		serve(t, client, "memory", nil, echo)
+		must(client.Register(ctx, "memory", closedListener(t), heavy))
+		caller := newClient(t, "memory", 2)
+		for i := range 50 {
+			request := must(http.NewRequest(http.MethodPost, "http://memory/", strings.NewReader("order")))
+			if i%2 == 0 {
+				request.GetBody = nil
+			}
+			expectEqual(t, readBody(caller.Do(request)), "order")
+		}
+	})
+
+	t.Run("a POST from memory leaves in one write", func(t *testing.T) {
+		serve(t, client, "small", nil, echo)
+		var writes atomic.Int32
+		base := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			return writeCounter{conn, &writes}, err
+		}}
+		transport := discover(t, client, "small", 1).Transport(&rollcall.TransportOptions{Base: base})
+		response, err := (&http.Client{Transport: transport}).Post("http://small/", "", strings.NewReader("order"))
+		expectEqual(t, readBody(response, err), "order")
+		expectEqual(t, writes.Load(), 1)
 	})
 
 	t.Run("a broken connection repeats a PUT with its whole body, and never a POST", func(t *testing.T) {
