@@ -43,6 +43,7 @@ func (c *Client) newChannel(endpoint string) *channel {
 	ch.ClientConn, _ = grpc.NewClient("passthrough:///member", grpc.WithAuthority(endpoint),
 		grpc.WithContextDialer(dial), grpc.WithTransportCredentials(transport),
 		grpc.WithPerRPCCredentials(c.security), grpc.WithDisableRetry(),
+		grpc.WithStaticStreamWindowSize(windowBytes), grpc.WithStaticConnWindowSize(windowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageBytesMax)))
 	return ch
 }

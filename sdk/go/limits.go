@@ -18,6 +18,9 @@ const (
 	// transferTimeMax bounds how long other traffic on a connection excuses a stream's silence.
 	transferTimeMax = 10 * time.Minute
 	messageBytesMax = 16 << 20
+	// windowBytes is the fixed HTTP/2 window, which fills a link of 300 Mbit/s with a round trip of
+	// 100 ms. To size a window itself, gRPC would send a ping after almost every message.
+	windowBytes = 4 << 20
 
 	// A stream that has lasted for stableTime starts its backoff again.
 	stableTime             = 5 * time.Second
