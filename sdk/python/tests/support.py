@@ -18,6 +18,11 @@ def eventually(predicate, timeout=20):
     return result
 
 
+def is_change(event):
+    """A busy member can make any watch stale for a moment."""
+    return event.type not in ("stale", "live")
+
+
 def find_free_port():
     with socket.create_server(("127.0.0.1", 0)) as server:
         return server.getsockname()[1]

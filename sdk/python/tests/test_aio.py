@@ -6,7 +6,7 @@ import time
 
 import httpx
 import pytest
-from support import eventually, serve
+from support import eventually, is_change, serve
 
 import rollcall
 
@@ -48,7 +48,9 @@ async def test_values_are_written_read_and_watched(aio, client, name):
         await aio.put(path, "3", version=node.version)
     assert await aio.list(f"/{name}") == (await aio.get(path),)
     await aio.delete(path)
-    assert [(await anext(watch)).type for _ in range(3)] == ["created", "changed", "deleted"]
+    changes = (event.type async for event in watch if is_change(event))
+    assert [await anext(changes) for _ in range(3)] == ["created", "changed", "deleted"]
+    await changes.aclose()
     watch.close()
     assert [event async for event in watch] == []
     async with await aio.create_ephemeral(path, "e", sequential=True) as held:

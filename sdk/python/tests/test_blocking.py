@@ -5,7 +5,7 @@ import os
 import threading
 
 import pytest
-from support import eventually, find_free_port, list_threads
+from support import eventually, find_free_port, is_change, list_threads
 
 import rollcall
 from rollcall._core import limits
@@ -23,7 +23,7 @@ def test_no_thread_or_socket_outlives_close(cluster, name, caplog):
             client.lock(f"/{name}/lock").acquire().release()
             client.group(f"/{name}/group").share(["a"], lambda _, held: held.lost.wait())
         assert view.stale
-        assert all(event.type == "change" or event.type == "leave" for event in watch)
+        assert all(event.type in ("change", "leave") for event in filter(is_change, watch))
 
     threads = list_threads()
     use()
@@ -160,7 +160,7 @@ def test_a_watch_pauses_for_a_slow_consumer_and_misses_nothing(client, name, mon
         for number in range(30):
             client.put(f"/{name}", str(number))
         assert watch._watch._queue.qsize() <= 6
-        assert [int(next(watch).node.data) for _ in range(30)] == list(range(30))
+        assert [int(next(filter(is_change, watch)).node.data) for _ in range(30)] == list(range(30))
 
 
 def test_a_block_that_has_lost_its_lock_raises(client, name):

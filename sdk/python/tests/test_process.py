@@ -40,7 +40,7 @@ def test_a_forked_child_has_its_own_connection_and_leaves_the_parent_intact(clus
                     time.sleep(0.01)
             print(bool(held.lost), len(client.list(f"/{name}/lock")))
         client.register(name, port=2)
-        print(next(watch).instance.port)
+        print(next(event for event in watch if event.type == "join").instance.port)
     """
     children = [word for number in "123" for word in (number, "1", "True")]
     assert run_script(script, name) == [*children, "False", "1", "2"]
