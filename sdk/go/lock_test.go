@@ -69,7 +69,7 @@ func TestLocks(t *testing.T) {
 	})
 
 	// etcd-io/etcd#11429, #19597.
-	t.Run("a waiter whose node is deleted waits again, and a holder is told", func(t *testing.T) {
+	t.Run("a waiter whose node is deleted waits again, and a holder loses its lock", func(t *testing.T) {
 		first := must(client.Lock(ctx, "/deleted", nil))
 		granted := make(chan *rollcall.Held)
 		go func() { granted <- must(client.Lock(ctx, "/deleted", nil)) }()

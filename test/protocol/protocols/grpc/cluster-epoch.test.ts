@@ -139,7 +139,7 @@ it('a session stream with heartbeats names the epoch without an operation', asyn
 });
 
 describe('a request addressed to another cluster epoch', () => {
-  it('only a subscriber from another epoch is told to keep its list', async () => {
+  it('only a subscriber from another epoch gets a time to keep its list', async () => {
     const getKeepMs = async (afterRevision: number, epoch: string) => {
       const stream = openServerStream(Catalog.Subscribe, { service: 'none', afterRevision }, epoch);
       const { snapshot } = await stream.next();
