@@ -103,7 +103,13 @@ export class ProbeConnection {
     const { greetingWaitMs } = this.#options;
     if (greetingWaitMs === undefined) return this.#send();
     this.#phase = 'greeting';
-    this.#cancelGreeting = CHECK_TIMERS.after(greetingWaitMs, () => this.#send());
+    // After a pause of this process, the greeting or the end may already be buffered.
+    const sendIfSilent = (): void => {
+      if (this.isPending) this.#send();
+    };
+    this.#cancelGreeting = CHECK_TIMERS.after(greetingWaitMs, () =>
+      CHECK_TIMERS.defer(sendIfSilent),
+    );
   }
 
   #send(): void {

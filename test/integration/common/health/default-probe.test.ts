@@ -7,6 +7,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { runCheck } from '../../../../src/common/health/check-loop.js';
 import { toDefaultProbe } from '../../../../src/common/health/default-probe.js';
+import { GREETING_WAIT_MS } from '../../../../src/common/health/limits.js';
 import { createDefaultProbe } from '../../../../src/common/health/probes/probe.js';
 import { findClosedPort, listen, startGrpcServer } from '../../../support/cli/check/servers.js';
 import { createAuthority } from '../../../support/security/certificates.js';
@@ -137,6 +138,17 @@ test('a forwarder without a server behind it fails every time', async () => {
   expect([await run(), await run()]).toMatchObject([REFUSED, REFUSED]);
 });
 
+test('a forwarder without a server fails although the probe pauses while it waits for a greeting', async () => {
+  // The connection ends during the pause, so the probe's timer and that end are both due after it.
+  const forwarder = createServer((socket) =>
+    setImmediate(() => {
+      socket.destroy();
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, GREETING_WAIT_MS + 20);
+    }),
+  );
+  expect(await createRunner(await listen(forwarder))()).toMatchObject(REFUSED);
+});
+
 const REACTIONS: Record<string, (socket: Socket) => void> = {
   'responds with an error': (socket) => socket.write('-ERR unknown command\r\n'),
   'closes the connection, like Redis and PostgreSQL': (socket) => socket.end(),
@@ -215,7 +227,7 @@ test.for(['http', 'grpc'])('a forwarder that loses its %s server fails', async (
   const run = createRunner(await listen(forwarder), protocol);
   await expectToPass(run);
   hasServer = false;
-  await expect.poll(run).toMatchObject(REFUSED);
+  await expect.poll(() => run()).toMatchObject(REFUSED);
   expect(await run()).toMatchObject(REFUSED);
 });
 
