@@ -152,6 +152,7 @@ export const RELEASE_SLICES = [
   'robustness/recovery',
   'compat/upgrade',
   'compat/sdks',
+  'e2e/cli',
   'robustness/storage',
   'robustness/crash-points',
   'robustness/simulation',

@@ -22,7 +22,7 @@ const createTestPart = (name, ...args) => ({ name, args: ['scripts/test.mjs', ..
 const createSlicePart = (name) => createTestPart(name, `test/${name}/`);
 const toGate = (part) => ({ ...part, isGate: true });
 
-/** The stages of `.ci/run`. */
+/** The stages of `.ci/run`, with the whole integration tier. */
 const CI_PARTS = [
   createTestPart('default'),
   { name: 'api', args: ['.ci/api/main.mjs', 'check'] },

@@ -7,12 +7,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { mentioning } from '../../../support/assertions/errors.js';
-import { normalizeOutput } from '../../../support/assertions/process-output.js';
-import { connect } from '../../../support/client/connect.js';
-import { MAIN, ProcessCluster } from '../../../support/clusters/processes.js';
-import { until } from '../../../support/fault-injection/drill.js';
-import { Process, Processes, type ProcessResult } from '../../../support/system/processes.js';
+import { mentioning } from '../../support/assertions/errors.js';
+import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { connect } from '../../support/client/connect.js';
+import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';
+import { until } from '../../support/fault-injection/drill.js';
+import { Process, Processes, type ProcessResult } from '../../support/system/processes.js';
 
 const processes = new Processes();
 let cluster: ProcessCluster;
@@ -144,7 +144,7 @@ describe('tree commands: node kinds', () => {
     'deletes the ephemeral node %s and exits with 0 when the CLI is signalled as it prints its first line',
     async (path, args) => {
       const preloadScript = new URL(
-        '../../../support/programs/sigterm-on-first-line.mjs',
+        '../../support/programs/sigterm-on-first-line.mjs',
         import.meta.url,
       );
       const env = {

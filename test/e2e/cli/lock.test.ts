@@ -5,9 +5,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { normalizeOutput } from '../../../support/assertions/process-output.js';
-import { useSingleMemberCluster } from '../../../support/clusters/one-member.js';
-import type { Process } from '../../../support/system/processes.js';
+import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { useSingleMemberCluster } from '../../support/clusters/one-member.js';
+import type { Process } from '../../support/system/processes.js';
 
 /** Timeout of the session that holds a lock. */
 const SESSION_TIMEOUT_MS = 10_000;

@@ -20,12 +20,12 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
-import { TEMPLATE_BYTES_MAX } from '../../../../src/cli/limits.js';
-import { normalizeOutput } from '../../../support/assertions/process-output.js';
-import { writeRelease } from '../../../support/builders/release.js';
-import { useSingleMemberCluster } from '../../../support/clusters/one-member.js';
-import { MAIN } from '../../../support/clusters/processes.js';
-import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
+import { TEMPLATE_BYTES_MAX } from '../../../src/cli/limits.js';
+import { normalizeOutput } from '../../support/assertions/process-output.js';
+import { writeRelease } from '../../support/builders/release.js';
+import { useSingleMemberCluster } from '../../support/clusters/one-member.js';
+import { MAIN } from '../../support/clusters/processes.js';
+import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 
 const POLL_OPTIONS = { timeout: 15_000, interval: 25 };
 let dir: string;
