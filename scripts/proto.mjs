@@ -5,7 +5,6 @@
  * - TypeScript types for the messages, enums and services in proto/rollcall/v1, in the shape that
  *   the codecs in src/common/rpc produce.
  * - The same for proto/rollcall/internal, and for proto/xds, which the SDK does not import.
- * - Protobuf field tags for the hand-written encoders.
  * - The parsed .proto files and the package version as constants, because a program that is bundled
  *   into a single file cannot read them from disk.
  */
@@ -15,7 +14,6 @@ import protobuf from 'protobufjs';
 import { generateDescriptors } from './proto-descriptors.mjs';
 
 const PROTO = fileURLToPath(new URL('../proto/', import.meta.url));
-const SOURCES = fileURLToPath(new URL('../src/', import.meta.url));
 const GEN = fileURLToPath(new URL('../src/common/gen/', import.meta.url));
 const PACKAGE_FILE = new URL('../package.json', import.meta.url);
 const PACKAGE = 'rollcall.v1';
@@ -53,7 +51,6 @@ export function generate() {
     files.set(`${name}.ts`, generateModule(`rollcall/v1/${name}.proto`, moduleObjects));
   }
   files.set('index.ts', generateIndex(definitions));
-  files.set('tags.ts', generateTags(definitions));
   files.set('protos.ts', generateProtos('PROTOS', listProtoFiles()));
   files.set(
     'agent.ts',
@@ -99,48 +96,8 @@ function listProtoFiles() {
     .sort();
 }
 
-/**
- * Generates the protobuf wire tags, but only for the fields that hand-written encoders use (about
- * one in ten). The other tags would add several kilobytes to the package.
- */
-function generateTags(definitions) {
-  const usedTags = findUsedTags();
-  const messages = definitions.filter((object) => object instanceof protobuf.Type);
-  const tags = messages.flatMap((type) =>
-    type.fieldsArray.map((field) => [getTagName(field), field]),
-  );
-  const names = new Set(tags.map(([name]) => name));
-  if (names.size < tags.length)
-    throw new Error('two protobuf fields map to the same tag constant name');
-  return [
-    '/** Generated from proto/rollcall/v1 by scripts/proto.mjs: do not edit. MESSAGE_FIELD: (number << 3) | wire type. */',
-    ...tags
-      .filter(([name]) => usedTags.has(name))
-      .map(([name, field]) => `export const ${name} = ${(field.id << 3) | getWireType(field)};`),
-    '',
-  ].join('\n');
-}
-
-/** Returns the names of the tag constants that the sources reference as `tags.MESSAGE_FIELD`. */
-function findUsedTags() {
-  const paths = readdirSync(SOURCES, { recursive: true, encoding: 'utf8' });
-  const sources = paths.filter((path) => path.endsWith('.ts'));
-  const texts = sources.map((path) => readFileSync(SOURCES + path, 'utf8'));
-  const textsUsingTags = texts.filter((text) => text.includes('gen/tags.js'));
-  return new Set(textsUsingTags.flatMap((text) => text.match(/(?<=\btags\.)[A-Z\d_]+/g) ?? []));
-}
-
-function getTagName({ parent, name }) {
-  return toConstantCase(`${parent.name}_${name}`);
-}
-
 function toConstantCase(name) {
   return name.replace(/(?<=[a-z\d])(?=[A-Z])/g, '_').toUpperCase();
-}
-
-function getWireType(field) {
-  if (field.map || field.repeated || field.resolvedType instanceof protobuf.Type) return 2;
-  return field.resolvedType ? 0 : protobuf.types.basic[field.type];
 }
 
 /** Generates one JSON string per declaration, so that a process parses only those that it uses. */

@@ -4,6 +4,7 @@
  * oneof members are undefined. Defaults are inherited from the prototype, so a decoded message must
  * not be spread or cloned; read its fields instead. An outgoing message may omit any field.
  */
+import type { MessageWriter } from './protobuf-writer.js';
 
 /** A message to send. Omitted fields take their protobuf defaults. */
 export type Outgoing<T> = T extends Uint8Array | string | number | boolean | null | undefined
@@ -11,6 +12,11 @@ export type Outgoing<T> = T extends Uint8Array | string | number | boolean | nul
   : T extends readonly (infer Item)[]
     ? readonly Outgoing<Item>[]
     : { readonly [Key in keyof T]?: Outgoing<T[Key]> | undefined };
+
+/** Lets an encoded message be a field of an outgoing one. Only `encode` and `append` accept it. */
+export function asMessage<Message>(encoded: Buffer): Outgoing<Message> {
+  return encoded as Outgoing<Message>;
+}
 
 /**
  * A method definition in the form that grpc-js expects. The serializers treat a Buffer as already
@@ -35,7 +41,12 @@ export interface Method<Request, Response> {
 export interface Codec<Message> {
   /** Encodes a message. A Buffer is treated as already encoded and returned unchanged. */
   encode(message: Buffer | Outgoing<Message>): Buffer;
-  /** Returns the size of a valid message's encoding, without copying its data. */
+  /**
+   * Encodes a message after those that the writer has. A reader merges them, and joins their
+   * repeated fields. If it throws, the writer is unchanged.
+   */
+  append(message: Outgoing<Message>, writer: MessageWriter): void;
+  /** Returns the size of a valid message's encoding. */
   readonly measure: (message: Outgoing<Message>) => number;
   /**
    * Validates an outgoing message, which `encode` does not do. Returns an error of the form

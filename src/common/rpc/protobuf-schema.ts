@@ -7,8 +7,11 @@
 import { isUtf8 } from 'node:buffer';
 import protobuf from 'protobufjs';
 import type { PROTOS } from '../gen/protos.js';
+import { memoizeWeak } from '../lib/collections/memoize.js';
 import type { Codec, Method, Outgoing } from './message-types.js';
 import { ProtoPackage } from './proto-package.js';
+import { compileEncoder, type Encoder } from './protobuf-encoder.js';
+import { MessageWriter } from './protobuf-writer.js';
 
 export interface Schema {
   /** All declarations. Unlike the functions below, it loads the whole package. */
@@ -59,17 +62,21 @@ export function listMessageTypes(namespace: protobuf.NamespaceBase): protobuf.Ty
 /**
  * Deep-copies a decoded message into a plain object that has every field as an own property (in a
  * decoded message, omitted fields exist only on the prototype). The result can be spread, printed
- * and compared. Copying is slow, so use this only for infrequent responses.
+ * and compared.
  */
 export function toPlainMessage<Message extends object>(message: Message): Message {
-  const { fieldsArray } = (message as unknown as protobuf.Message).$type;
-  const values = message as Readonly<Record<string, unknown>>;
-  const plain: Record<string, unknown> = {};
-  for (const { name } of fieldsArray) plain[name] = toPlainValue(values[name]);
-  return plain as Message;
+  return getCopier((message as unknown as protobuf.Message).$type)(message) as Message;
 }
 
+/** Compiles an object literal, which is several times as fast as a loop over the fields. */
+const getCopier = memoizeWeak(({ fieldsArray }: protobuf.Type): ((message: object) => object) => {
+  const names = fieldsArray.map(({ name }) => JSON.stringify(name));
+  const fields = names.map((name) => `${name}: copy(m[${name}])`);
+  return new Function('copy', `return (m) => ({ ${fields.join(', ')} })`)(toPlainValue);
+});
+
 function toPlainValue(value: unknown): unknown {
+  if (typeof value !== 'object') return value;
   if (Array.isArray(value)) return value.map(toPlainValue);
   return value instanceof protobuf.Message ? toPlainMessage(value) : value;
 }
@@ -77,6 +84,7 @@ function toPlainValue(value: unknown): unknown {
 /** The resolved type and the validators of a codec, which are built on first use. */
 interface CodecState {
   readonly type: protobuf.Type;
+  readonly encoder: Encoder;
   readonly layout: MessageLayout;
   readonly validate: OutgoingValidator;
 }
@@ -102,25 +110,30 @@ function resolveFields(type: protobuf.Type): readonly protobuf.Field[] {
 type CodegenFactory = (scope: object) => never;
 
 /**
- * Compiles a type's encoder and decoder separately, each on its first call. A process often needs
- * only one of them, whereas protobufjs compiles both, along with three conversion functions.
+ * Compiles a type's decoder on its first call. A process often needs only the encoder or the
+ * decoder, whereas protobufjs compiles both, along with three conversion functions.
  */
 function compileOnFirstUse(type: protobuf.Type): void {
   if (lazilyCompiledTypes.has(type)) return;
   lazilyCompiledTypes.add(type);
-  const resolveTypes = () => resolveFields(type).map(({ resolvedType }) => resolvedType);
-  const { encoder, decoder, util, Reader, Writer } = protobuf;
-  type.encode = (...args) => {
-    const types = resolveTypes();
-    type.encode = (encoder(type) as CodegenFactory)({ Writer, types, util });
-    return type.encode(...args);
-  };
+  const { decoder, util, Reader } = protobuf;
   type.decode = (...args) => {
-    const types = resolveTypes();
+    const types = resolveFields(type).map(({ resolvedType }) => resolvedType);
     type.decode = (decoder(type) as CodegenFactory)({ Reader, types, util });
     return type.decode(...args);
   };
 }
+
+/** Returns a type's encoder, which compiles itself on its first call. */
+const getEncoder: (type: protobuf.Type) => Encoder = memoizeWeak((type: protobuf.Type) => {
+  const encoder: Encoder = {
+    write(message, writer) {
+      encoder.write = compileEncoder(resolveFields(type), getEncoder);
+      encoder.write(message, writer);
+    },
+  };
+  return encoder;
+});
 
 /**
  * Makes 64-bit fields default to the number 0 instead of a Long, and message fields and oneof
@@ -136,23 +149,44 @@ function adjustDefaults(type: protobuf.Type): void {
   }
 }
 
+/** It is empty between calls, and no encoder calls a codec. */
+const sharedWriter = new MessageWriter();
+
 function createCodec(loadType: () => protobuf.Type): Codec<unknown> {
   let state: CodecState | undefined;
   const initialize = (): CodecState => {
     const type = loadType();
     compileOnFirstUse(type);
-    state = { type, layout: getMessageLayout(type), validate: getOutgoingValidator(type) };
+    state = {
+      type,
+      encoder: getEncoder(type),
+      layout: getMessageLayout(type),
+      validate: getOutgoingValidator(type),
+    };
     return state;
   };
+  const append = (message: Outgoing<unknown>, writer: MessageWriter): void => {
+    const { encoder } = state ?? initialize();
+    const { length } = writer;
+    try {
+      encoder.write(message, writer);
+    } catch (error) {
+      writer.truncate(length);
+      throw error;
+    }
+  };
   return {
+    append,
     encode(message: Buffer | Outgoing<unknown>): Buffer {
       if (Buffer.isBuffer(message)) return message;
-      const { type } = state ?? initialize();
-      return type.encode(message as protobuf.Message, new Utf8SafeWriter()).finish() as Buffer;
+      append(message, sharedWriter);
+      return sharedWriter.take();
     },
     measure(message: Outgoing<unknown>): number {
-      const { type } = state ?? initialize();
-      return type.encode(message as protobuf.Message, new Utf8SafeWriter()).len;
+      append(message, sharedWriter);
+      const { length } = sharedWriter;
+      sharedWriter.truncate(0);
+      return length;
     },
     validate: (message: Outgoing<unknown>) => (state ?? initialize()).validate(message),
     decode(bytes: Uint8Array): unknown {
@@ -206,8 +240,9 @@ const REPLACEMENT_CHARACTER = '�';
  */
 class NumberReader extends protobuf.BufferReader {
   override string(): string {
-    const start = this.pos + 0;
+    const start = this.pos;
     const length = this.uint32();
+    if (length === 0) return '';
     const textStart = this.pos;
     const end = textStart + length;
     if (end > this.len)
@@ -255,19 +290,6 @@ Object.assign(NumberReader.prototype, {
   fixed64: rejectUnsupportedInt64,
   sfixed64: rejectUnsupportedInt64,
 });
-
-/**
- * Protobuf writer that always emits valid UTF-8. protobufjs encodes a lone surrogate as three bytes
- * that strict readers reject, so one instance with such a tag would break the stream of every
- * subscriber of its service. Any client can store such a string, because JSON allows lone
- * surrogates.
- */
-class Utf8SafeWriter extends protobuf.BufferWriter {
-  override string(value: string): this {
-    super.string(value.isWellFormed() ? value : value.toWellFormed());
-    return this;
-  }
-}
 
 const VARINT = 0;
 const FIXED_64 = 1;

@@ -1,20 +1,21 @@
 /**
- * Fast protobuf encoder that writes directly into one growing buffer. It is used for the few
- * messages that make up nearly all traffic, where building objects for a generic encoder would
- * dominate the cost. Fields with default values are omitted. A tag is (field number << 3) | wire
- * type, as in the protobuf specification.
+ * The output of the protobuf encoder, with a method for each scalar type in the schemas. It writes
+ * directly into one growing buffer, whereas the writer of protobufjs first builds a list with two
+ * objects for each field.
  */
 const INITIAL_CAPACITY = 4096;
 /** A buffer that has grown beyond this size is not reused for the next message. */
 const RETAINED_BUFFER_BYTES_MAX = 1024 * 1024;
 const TWO_31 = 0x8000_0000;
-/** Maximum encoded size of a tag plus a varint below 2^53. */
-const NUMBER_BYTES_MAX = 12;
-const ASCII_FAST_PATH_LENGTH_MAX = 32;
+const NUMBER_BYTES_MAX = 10;
+/** A longer string is copied faster by a native call. The length must fit into one byte. */
+const ASCII_FAST_PATH_LENGTH_MAX = 48;
 
 export class MessageWriter {
   #bytes = Buffer.allocUnsafe(INITIAL_CAPACITY);
   #length = 0;
+  /** The offsets of the unfinished nested messages, the outermost first. */
+  readonly #starts: number[] = [];
 
   get length(): number {
     return this.#length;
@@ -27,67 +28,103 @@ export class MessageWriter {
   take(): Buffer {
     const length = this.#length;
     const bytes = this.#bytes;
-    this.#length = 0;
-    if (bytes.length > RETAINED_BUFFER_BYTES_MAX) {
-      this.#bytes = Buffer.allocUnsafe(INITIAL_CAPACITY);
-      // Hand over the buffer itself if the message fills most of it: copying a large value again
-      // would cost as much as writing it.
-      if (2 * length > bytes.length) return bytes.subarray(0, length);
-    }
+    this.truncate(0);
+    // Hand over a discarded buffer itself if the message fills most of it: copying a large value
+    // again would cost as much as writing it.
+    if (bytes !== this.#bytes && 2 * length > bytes.length) return bytes.subarray(0, length);
     const message = Buffer.allocUnsafe(length);
     bytes.copy(message, 0, 0, length);
     return message;
   }
 
-  /** Writes an unsigned integer field, omitting it if the value is 0. */
-  uint(tag: number, value: number): void {
-    if (value !== 0) this.uintAlways(tag, value);
+  /** Discards everything after `length`, which must be the end of a whole message, or 0. */
+  truncate(length: number): void {
+    this.#length = length;
+    if (this.#starts.length > 0) this.#starts.length = 0;
+    if (length === 0 && this.#bytes.length > RETAINED_BUFFER_BYTES_MAX)
+      this.#bytes = Buffer.allocUnsafe(INITIAL_CAPACITY);
   }
 
-  /** Writes an unsigned integer field even if the value is 0, as a oneof member requires. */
-  uintAlways(tag: number, value: number): void {
+  uint32(value: number): this {
     this.#reserve(NUMBER_BYTES_MAX);
-    this.#writeVarint(tag);
-    this.#writeVarint(value);
-  }
-
-  text(tag: number, text: string): void {
-    if (text.length === 0) return;
-    if (text.length <= ASCII_FAST_PATH_LENGTH_MAX && this.#tryWriteAscii(tag, text)) return;
-    this.lengthDelimited(tag, Buffer.from(text, 'utf8'));
-  }
-
-  bytes(tag: number, bytes: Uint8Array): void {
-    if (bytes.length > 0) this.lengthDelimited(tag, bytes);
-  }
-
-  /** Writes a length-delimited field (bytes or an encoded message), even if it is empty. */
-  lengthDelimited(tag: number, bytes: Uint8Array): void {
-    this.#reserve(NUMBER_BYTES_MAX + bytes.length);
-    this.#writeVarint(tag);
-    this.#writeVarint(bytes.length);
-    this.#bytes.set(bytes, this.#length);
-    this.#length += bytes.length;
-  }
-
-  /** Starts a nested message. Pass the returned offset to `end`. */
-  begin(tag: number): number {
-    this.#reserve(NUMBER_BYTES_MAX);
-    this.#writeVarint(tag);
-    return ++this.#length;
+    this.#writeVarint(value >>> 0);
+    return this;
   }
 
   /**
-   * Finishes a nested message. `begin` reserved one byte for the length prefix, so the body is
-   * shifted if the prefix needs more.
+   * Unlike protobufjs, it clamps a finite value to the range from 0 to 2^53 − 1. Rollcall's readers
+   * reject a whole message for any other, and a client can store one in the JSON of an instance.
    */
-  end(start: number): void {
+  uint64(value: number): this {
+    this.#reserve(NUMBER_BYTES_MAX);
+    const isPositive = value > 0 && value < Infinity;
+    this.#writeVarint(isPositive ? Math.min(value, Number.MAX_SAFE_INTEGER) : 0);
+    return this;
+  }
+
+  /** A negative value takes ten bytes, because it is extended to 64 bits. */
+  int32(value: number): this {
+    this.uint32(value);
+    if ((value | 0) >= 0) return this;
+    this.#bytes[this.#length - 1]! |= 0xf0;
+    return this.raw(Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0x01));
+  }
+
+  sint32(value: number): this {
+    return this.uint32((value << 1) ^ (value >> 31));
+  }
+
+  bool(value: boolean): this {
+    return this.uint32(value ? 1 : 0);
+  }
+
+  double(value: number): this {
+    this.#reserve(NUMBER_BYTES_MAX);
+    this.#length = this.#bytes.writeDoubleLE(value, this.#length);
+    return this;
+  }
+
+  /**
+   * Unlike protobufjs, it writes a lone surrogate as U+FFFD. Any client can store one in JSON, and
+   * strict readers reject a whole message for invalid UTF-8.
+   */
+  string(text: string): this {
+    if (text.length <= ASCII_FAST_PATH_LENGTH_MAX && this.#tryWriteAscii(text)) return this;
+    const length = Buffer.byteLength(text);
+    this.uint32(length).#reserve(length);
+    this.#length += this.#bytes.write(text, this.#length, length);
+    return this;
+  }
+
+  bytes(bytes: Uint8Array): this {
+    return this.uint32(bytes.length).raw(bytes);
+  }
+
+  /** Appends bytes without a length, such as the fields of a message that is already encoded. */
+  raw(bytes: Uint8Array): this {
+    this.#reserve(bytes.length);
+    this.#bytes.set(bytes, this.#length);
+    this.#length += bytes.length;
+    return this;
+  }
+
+  /** Starts a nested message, and reserves one byte for its length. */
+  fork(): this {
+    this.#reserve(1);
+    this.#starts.push(++this.#length);
+    return this;
+  }
+
+  /** Finishes a nested message. Its body is shifted if the length needs more than one byte. */
+  ldelim(): this {
+    const start = this.#starts.pop()!;
     const length = this.#length - start;
     if (length >= 0x80) this.#insertGap(start, varintLength(length) - 1);
     const end = this.#length;
     this.#length = start - 1;
     this.#writeVarint(length);
     this.#length = end;
+    return this;
   }
 
   #insertGap(start: number, extraBytes: number): void {
@@ -96,24 +133,18 @@ export class MessageWriter {
     this.#length += extraBytes;
   }
 
-  /**
-   * Fast path for short ASCII strings. Writes nothing and returns false if the text contains other
-   * characters.
-   */
-  #tryWriteAscii(tag: number, text: string): boolean {
-    this.#reserve(NUMBER_BYTES_MAX + text.length);
-    const start = this.#length;
-    this.#writeVarint(tag);
-    this.#bytes[this.#length++] = text.length;
+  /** Writes a short string. Writes nothing and returns false unless it is ASCII. */
+  #tryWriteAscii(text: string): boolean {
+    this.#reserve(1 + text.length);
+    const bytes = this.#bytes;
+    let offset = this.#length;
+    bytes[offset++] = text.length;
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i);
-      if (code < 0x80) {
-        this.#bytes[this.#length++] = code;
-        continue;
-      }
-      this.#length = start;
-      return false;
+      if (code >= 0x80) return false;
+      bytes[offset++] = code;
     }
+    this.#length = offset;
     return true;
   }
 

@@ -223,7 +223,7 @@ export function toStatResponse(delivery: SuccessDelivery): Outgoing<wire.SetResp
 }
 
 /** Returns the number of nodes that a recursive delete removed, or 0 for a plain delete. */
-export function countDeletedNodes(delivery: SuccessDelivery): number {
+function countDeletedNodes(delivery: SuccessDelivery): number {
   if (delivery.type !== 'outcome' || delivery.outcome.type !== 'removed') return 0;
   return delivery.outcome.nodes;
 }

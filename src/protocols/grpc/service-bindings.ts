@@ -12,6 +12,7 @@ import { authorize } from '../api/member-operations.js';
 import { ACCESS_OPERATIONS } from '../api/rbac-operations.js';
 import { changeRollout, setSplit } from '../api/release/release-operations.js';
 import { SESSION_OPERATIONS } from '../api/session-operations.js';
+import { TREE_OPERATIONS } from '../api/tree-operations.js';
 import { withAuthentication } from '../grpc-common/auth-interceptor.js';
 import { toCallStatus } from '../grpc-common/error-status.js';
 import { getPrincipal } from '../grpc-common/principal.js';
@@ -27,7 +28,6 @@ import { backup } from './backup-handler.js';
 import { clusterHandlers } from './cluster-handlers.js';
 import { createConsulHandler } from './consul-handler.js';
 import { hold, participate } from './coordination-streams.js';
-import { FAST_TREE_OPERATIONS } from './fast-encoders.js';
 import {
   closeRegistration,
   createTtlHandlers,
@@ -70,7 +70,7 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
   const toStreamHandler = <Call>(startStream: StreamStarter<Call>) =>
     createStreamHandler(context, startStream);
   const tree = {
-    ...unaryHandlers(context, 'Tree', FAST_TREE_OPERATIONS),
+    ...unaryHandlers(context, 'Tree', TREE_OPERATIONS),
     Watch: toStreamHandler(watch),
   };
   const sessions = {

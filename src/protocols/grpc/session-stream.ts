@@ -45,9 +45,9 @@ import { MalformedRequest } from '../grpc-common/recovery-interceptor.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
 import { AttachedCall } from './attached-call.js';
-import { StreamFrames } from './fast-encoders.js';
 import { STALLED_STREAM_OPERATIONS_MAX } from './limits.js';
 import { SessionShares } from './session-shares.js';
+import { StreamFrames } from './stream-frames.js';
 import { startHeartbeats } from './stream-heartbeats.js';
 import { StreamTouches } from './stream-touches.js';
 import { tooManyCalls } from './unary-calls.js';
@@ -543,32 +543,6 @@ export interface ResponseContext {
 
 type Item = Outgoing<wire.StreamItem>;
 
-/**
- * Encodes frequent responses by hand, producing the same bytes as protobuf.js much faster. Returns
- * false for any other response.
- */
-function addFastResponse(
-  frames: StreamFrames,
-  delivery: SuccessDelivery | FailureDelivery,
-  responseState: unknown,
-): boolean {
-  if (delivery.type === 'outcome') {
-    const { id, outcome, revision } = delivery;
-    // Skip the fast encoder for an instance update (a `set` outcome with response state), because
-    // its response also includes the drain wait time.
-    if (outcome.type === 'set' && responseState !== undefined) return false;
-    if (outcome.type === 'set') frames.addSet(id, outcome, revision);
-    else if (outcome.type === 'created') frames.addCreated(id, outcome, revision);
-    else if (outcome.type === 'deleted') frames.addDeleted(id, revision);
-    else return false;
-    return true;
-  }
-  if (delivery.type !== 'queryResult' || delivery.result.type !== 'node') return false;
-  if ((responseState as wire.GetRequest).withProtocolData) return false;
-  frames.addNode(delivery.id, delivery.result.node, delivery.revision);
-  return true;
-}
-
 /** Adds the response to an operation, and returns its result code for metrics. */
 function addResponse(
   frames: StreamFrames,
@@ -577,8 +551,6 @@ function addResponse(
   service: MemberApi,
   principal: Principal,
 ): string {
-  if (validationError === undefined && addFastResponse(frames, delivery, responseState))
-    return 'OK';
   const isSkip = validationError !== undefined && delivery.type !== 'failure';
   const rejection = isSkip ? { error: validationError, position: 0 } : getRejection(delivery);
   if (rejection !== undefined) return addError(frames, delivery.id, rejection);

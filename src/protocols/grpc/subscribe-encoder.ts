@@ -12,12 +12,10 @@ import type {
   SnapshotUpdate,
 } from '../../common/catalog/instance-cursor.js';
 import * as wire from '../../common/gen/index.js';
-import * as tags from '../../common/gen/tags.js';
 import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { Instance } from '../../common/model/instance.js';
-import type { Outgoing } from '../../common/rpc/message-types.js';
+import { asMessage, type Outgoing } from '../../common/rpc/message-types.js';
 import { toInstanceMessage } from '../../common/rpc/proto-conversions.js';
-import { MessageWriter } from '../../common/rpc/protobuf-writer.js';
 import { toReleaseMessage } from '../../common/rpc/release-messages.js';
 import { codec } from '../../common/rpc/service-definitions.js';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from './limits.js';
@@ -53,16 +51,17 @@ export function encodeBookmark(revision: number): Buffer {
 }
 
 function toChangeMessage(change: InstanceChange): Outgoing<wire.InstanceChange> {
-  const instance = toInstanceMessage(change.instance);
+  const instance = toEncodedInstance(change.instance);
   const reason = change.type === 'leave' ? change.reason : '';
   return { type: CHANGE_TYPES[change.type], instance, reason };
 }
 
-const writer = new MessageWriter();
-
 const encodeInstance = memoizeWeak((instance: Instance) =>
   codec('Instance').encode(toInstanceMessage(instance)),
 );
+
+const toEncodedInstance = (instance: Instance) =>
+  asMessage<wire.Instance>(encodeInstance(instance));
 
 /**
  * Returns the exclusive end index of the chunk that starts at `startIndex` and fills one message.
@@ -87,17 +86,17 @@ function* encodeSnapshot(
   let chunkStart = 0;
   do {
     const chunkEnd = findChunkEnd(instances, chunkStart, (instance) => instance);
-    const snapshotOffset = writer.begin(tags.SUBSCRIBE_RESPONSE_SNAPSHOT);
-    for (let i = chunkStart; i < chunkEnd; i++)
-      writer.lengthDelimited(tags.INSTANCE_SNAPSHOT_INSTANCES, encodeInstance(instances[i]!));
-    writer.uint(tags.INSTANCE_SNAPSHOT_REVISION, revision);
-    writer.uint(tags.INSTANCE_SNAPSHOT_RESYNC, Number(resync));
-    writer.uint(tags.INSTANCE_SNAPSHOT_MORE, Number(chunkEnd < instances.length));
-    writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_CHANGED, Number(isEpochChanged));
-    writer.uint(tags.INSTANCE_SNAPSHOT_EPOCH_AGE_MS, epochAgeMs);
-    writer.uint(tags.INSTANCE_SNAPSHOT_KEEP_PREVIOUS_MS, keepPreviousMs);
-    writer.end(snapshotOffset);
-    yield writer.take();
+    yield encodeSubscribeResponse({
+      snapshot: {
+        instances: instances.slice(chunkStart, chunkEnd).map(toEncodedInstance),
+        revision,
+        resync,
+        more: chunkEnd < instances.length,
+        epochChanged: isEpochChanged,
+        epochAgeMs,
+        keepPreviousMs,
+      },
+    });
     chunkStart = chunkEnd;
   } while (chunkStart < instances.length);
 }

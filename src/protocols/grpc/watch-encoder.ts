@@ -7,10 +7,11 @@ import type { SharedFilter } from '../../common/catalog/shared-watch-filter.js';
 import type * as wire from '../../common/gen/index.js';
 import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import { RollcallError } from '../../common/model/errors.js';
-import type { EventBatch } from '../../common/model/event.js';
+import type { EventBatch, TreeEvent } from '../../common/model/event.js';
 import { estimateExtensionBytes } from '../../common/model/instance-extension.js';
 import { PAGE_BYTES_MAX } from '../../common/model/limits.js';
 import type { Override, TreeNode } from '../../common/model/node.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
 import {
   toEventMessage,
   toSnapshotNodeMessage,
@@ -24,24 +25,24 @@ import { toWatchRequest } from '../api/tree-operations.js';
 import type { ServerCall } from '../grpc-common/server-call.js';
 import type { GrpcContext } from './adapter-context.js';
 import { AttachedCall } from './attached-call.js';
-import { encodeMessage, StreamFrames, writeWatchEvents } from './fast-encoders.js';
+import { StreamFrames } from './stream-frames.js';
 
 /**
- * Encodes a batch as a WatchResponse, or as several if one would exceed the receiver's size limit.
+ * Returns a function that encodes a batch as a WatchResponse, or as several if one would exceed the
+ * receiver's size limit.
  */
-export const encodeEventBatch = memoizeWeak(({ revision, events }: EventBatch): readonly Buffer[] =>
-  chunkByBytes(events).map((part, i, chunks) =>
-    encodeMessage(writeWatchEvents, { revision, events: part }, i < chunks.length - 1),
-  ),
-);
+function createBatchEncoder(toMessage: (event: TreeEvent) => Outgoing<wire.Event>) {
+  return memoizeWeak(({ revision, events }: EventBatch): readonly Buffer[] =>
+    chunkByBytes(events).map((part, i, chunks) => {
+      const message = { revision, events: part.map(toMessage), more: i < chunks.length - 1 };
+      return codec('WatchResponse').encode({ events: message });
+    }),
+  );
+}
 
-/** Like `encodeEventBatch`. Only agents ask for protocol data, so it needs no fast encoder. */
-const encodeEventBatchWithProtocolData = memoizeWeak(({ revision, events }: EventBatch) =>
-  chunkByBytes(events).map((part, i, chunks) => {
-    const messages = part.map((event) => addProtocolData(toEventMessage(event), event));
-    const more = i < chunks.length - 1;
-    return codec('WatchResponse').encode({ events: { revision, events: messages, more } });
-  }),
+export const encodeEventBatch = createBatchEncoder(toEventMessage);
+const encodeEventBatchWithProtocolData = createBatchEncoder((event) =>
+  addProtocolData(toEventMessage(event), event),
 );
 
 const NO_PROTOCOL_DATA = { protocol: '', json: '' };

@@ -11,7 +11,7 @@ import { fromStatMessage, toEventsMessage } from '../../../../src/common/rpc/pro
 import { codec, ERROR_TRAILER } from '../../../../src/common/rpc/service-definitions.js';
 import { toInstanceSpec } from '../../../../src/protocols/api/registration.js';
 import { hashSecret } from '../../../../src/protocols/api/session-operations.js';
-import { StreamFrames } from '../../../../src/protocols/grpc/fast-encoders.js';
+import { StreamFrames } from '../../../../src/protocols/grpc/stream-frames.js';
 import {
   encodeEventBatch,
   encodeWatchSnapshot,
@@ -44,7 +44,7 @@ const batch: EventBatch = {
 const events = toEventsMessage(batch);
 
 describe('pre-encoded gRPC stream frames', () => {
-  it('hand-assembled watch frames match the generic protobuf encoding for IDs of every size', () => {
+  it('frames with an encoded watch response match those of a plain one for IDs of every size', () => {
     for (const id of [1, 127, 128, 2 ** 31, Number.MAX_SAFE_INTEGER]) {
       const frames = new StreamFrames();
       frames.add({ touched: 5 });
