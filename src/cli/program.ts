@@ -96,6 +96,8 @@ const COMMAND_NAMES = new Set(Object.values(COMMAND_GROUPS).flatMap(Object.keys)
  * loaded.
  */
 const HELP_FLAGS = ['--help', '-h'];
+/** As the first argument, these print the version and need no command. */
+const VERSION_FLAGS = ['--version', '-V'];
 /**
  * Commands that do not connect to a cluster as a client. Their TLS flags configure the member
  * itself.
@@ -126,9 +128,10 @@ export async function createProgram(
     .configureOutput({ outputError: (text, write) => write(printableError(text)) })
     .exitOverride();
   if (!SERVER_COMMANDS.has(args[commandIndex] ?? '')) addCredentialOptions(program);
+  const needsAllCommands = commandIndex < 0 && !VERSION_FLAGS.includes(args[0] ?? '');
   for (const [title, commands] of Object.entries(COMMAND_GROUPS)) {
     const namesToLoad = Object.keys(commands).filter(
-      (name) => commandIndex < 0 || name === args[commandIndex],
+      (name) => needsAllCommands || name === args[commandIndex],
     );
     const registrars = await Promise.all(namesToLoad.map((name) => commands[name]!()));
     program.commandsGroup(title);

@@ -151,6 +151,11 @@ it('`rollcall --version` prints the CLI version, while --version after a subcomm
   );
 });
 
+it.each(['--version', '-V'])('`rollcall %s` loads no command', async (flag) => {
+  expect((await createProgram([flag])).commands).toEqual([]);
+  expect(await getErrorCode(flag)).toBe('commander.version');
+});
+
 it('error messages escape control characters in the arguments that they repeat', async () => {
   const program = await createProgram([]);
   let stderr = '';
