@@ -1905,7 +1905,7 @@ type HostsRequest struct {
 	Host        string      `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
 	Consistency Consistency `protobuf:"varint,2,opt,name=consistency,proto3,enum=rollcall.v1.Consistency" json:"consistency,omitempty"`
 	MinRevision uint64      `protobuf:"varint,3,opt,name=min_revision,json=minRevision,proto3" json:"min_revision,omitempty"`
-	// Page size in hosts and instances, at most 200 (0 means 200).
+	// Page size in hosts and instances, at most 1000 (0 means 1000).
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Pagination cursor: the `next_after` of the previous response.
 	After string `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`

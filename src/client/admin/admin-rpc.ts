@@ -56,6 +56,15 @@ export class AdminRpc extends UnaryCalls {
     request: Outgoing<Request>,
     options: MemberCallOptions & { readonly memberMsMax?: number },
   ): Promise<Response> {
+    return this.readMessage(method, request, options).then(toPlainMessage);
+  }
+
+  /** Like `read`, for a caller that converts the message itself. */
+  readMessage<Request, Response extends object>(
+    method: Method<Request, Response>,
+    request: Outgoing<Request>,
+    options: MemberCallOptions & { readonly memberMsMax?: number },
+  ): Promise<Response> {
     const { memberMsMax, ...callOptions } = options;
     const kind = {
       kind: 'read',
@@ -76,7 +85,8 @@ export class AdminRpc extends UnaryCalls {
     kind: 'repeatable' | 'once' = 'repeatable',
   ): Promise<Response> {
     const auditedRequest = { ...(request as object), ...auditInfo(options) } as Outgoing<Request>;
-    return this.#trackRevision(this.send({ method, request: auditedRequest, kind }, options));
+    const call = this.send({ method, request: auditedRequest, kind }, options);
+    return this.#trackRevision(call).then(toPlainMessage);
   }
 
   async #trackRevision<Response extends object>(
@@ -89,6 +99,6 @@ export class AdminRpc extends UnaryCalls {
     // Record the revision, so that this client's later session reads are at least as recent.
     if (isSameEpoch && revision > this.#clusterState.revision)
       this.#clusterState.revision = revision;
-    return toPlainMessage(response);
+    return response;
   }
 }

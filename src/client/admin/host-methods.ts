@@ -5,6 +5,7 @@ import { type Host, toHostKey } from '../../common/model/hosts.js';
 import { asRevision } from '../../common/model/id-types.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import { fromInstanceMessage } from '../../common/rpc/proto-conversions.js';
+import { toPlainMessage } from '../../common/rpc/protobuf-schema.js';
 import { services } from '../../common/rpc/service-definitions.js';
 import { checkObject, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
@@ -59,23 +60,24 @@ async function readHosts(
   const hosts: Host[] = [];
   for (let after = ''; ;) {
     const request = { ...filter, after, ...rpc.readOptions(options) };
-    const page = await rpc.read(services.Catalog.Hosts, request, options);
-    for (const next of page.hosts.map(fromHostMessage)) {
-      const isContinued =
-        hosts.length > 0 && toHostKey(hosts.at(-1)!.name) === toHostKey(next.name);
-      const earlier = isContinued ? hosts.pop()!.instances : [];
-      hosts.push({ ...next, instances: [...earlier, ...next.instances] });
-    }
+    const page = await rpc.readMessage(services.Catalog.Hosts, request, options);
+    const added = page.hosts.map(fromHostMessage);
+    const [last, first] = [hosts.at(-1), added[0]];
+    // Only the last host of a page can continue on the next one.
+    if (last && first && toHostKey(last.name) === toHostKey(first.name))
+      added[0] = { ...first, instances: [...hosts.pop()!.instances, ...first.instances] };
+    hosts.push(...added);
     if (page.nextAfter === '') return hosts;
     after = page.nextAfter;
   }
 }
 
 function fromHostMessage({ name, agents, drain, instances }: wire.Host): Host {
-  return {
+  const host = {
     name,
-    agents,
-    ...(drain && { drain: { ...drain, revision: asRevision(drain.revision) } }),
+    agents: agents.map(toPlainMessage),
     instances: instances.map(fromInstanceMessage),
   };
+  if (drain === undefined) return host;
+  return { ...host, drain: { ...toPlainMessage(drain), revision: asRevision(drain.revision) } };
 }

@@ -1,4 +1,5 @@
 /** The recent lags of each service's readers. A lag counts until its life ends. */
+import { MultiMap } from '../lib/collections/multi-map.js';
 import type { Clock } from '../lib/environment.js';
 import { POLLER_IDLE_TIMEOUT_MS } from '../model/limits.js';
 import type { Lag, LagScope } from '../model/reader-lag.js';
@@ -18,6 +19,8 @@ export class LagTable {
   readonly #clock: Pick<Clock, 'nowMs'>;
   /** Longest first. A shorter lag is kept only if it outlives the longer ones. */
   readonly #entries = new Map<string, readonly Entry[]>();
+  /** The keys of `#entries`. A list of services calls `find` for each, and most have no lags. */
+  readonly #keysByService = new MultiMap<string, string>();
 
   constructor(clock: Pick<Clock, 'nowMs'>) {
     this.#clock = clock;
@@ -41,15 +44,18 @@ export class LagTable {
       if (isLater) lastPeriod = period;
       return isLater;
     });
+    if (kept.length === 0) return this.#delete(key);
     this.#entries.set(key, kept);
+    this.#keysByService.add(service ?? '', key);
   }
 
   /** Returns the lags of the service's readers and of those of all services, longest first. */
   find(root: string, service: string, scopes: readonly LagScope[]): Lag[] {
     const lags: Lag[] = [];
+    const names = [service, ''].filter((name) => this.#keysByService.get(name).size > 0);
     for (const scope of scopes)
       for (const isCaching of [true, false])
-        for (const name of [service, undefined])
+        for (const name of names)
           lags.push(...this.#list(toLagKey({ root, service: name, scope, isCaching })));
     return lags.sort((a, b) => b.lagMs - a.lagMs);
   }
@@ -59,7 +65,7 @@ export class LagTable {
     const groups: (readonly Lag[])[] = [];
     for (const key of this.#entries.keys()) {
       const lags = this.#list(key);
-      if (lags.length === 0) this.#entries.delete(key);
+      if (lags.length === 0) this.#delete(key);
       else groups.push(lags);
     }
     return groups;
@@ -72,14 +78,21 @@ export class LagTable {
       const lags = this.#list(key);
       if (taken.length + lags.length > countMax) break;
       taken.push(...lags);
-      this.#entries.delete(key);
+      this.#delete(key);
     }
     return taken;
   }
 
+  #delete(key: string): void {
+    this.#keysByService.delete(this.#entries.get(key)?.[0]?.lag.service ?? '', key);
+    this.#entries.delete(key);
+  }
+
   #list(key: string): Lag[] {
+    const entries = this.#entries.get(key);
+    if (entries === undefined) return [];
     const nowMs = this.#clock.nowMs();
-    return (this.#entries.get(key) ?? [])
+    return entries
       .map(({ lag, untilMs }) => ({ ...lag, ttlMs: Math.floor(untilMs - nowMs) }))
       .filter(({ ttlMs }) => ttlMs > 0);
   }

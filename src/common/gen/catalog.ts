@@ -497,7 +497,7 @@ export interface HostsRequest {
   readonly host: string;
   readonly consistency: number;
   readonly minRevision: number;
-  /** Page size in hosts and instances, at most 200 (0 means 200). */
+  /** Page size in hosts and instances, at most 1000 (0 means 1000). */
   readonly limit: number;
   /** Pagination cursor: the `next_after` of the previous response. */
   readonly after: string;

@@ -22,7 +22,6 @@ import {
   type Instance,
   type InstanceFilter,
   type InstanceState,
-  pickRegistrationFields,
   toPublicInstance,
 } from '../model/instance.js';
 import {
@@ -260,33 +259,39 @@ export function toFilterMessage(
 
 export function fromInstanceMessage(message: wire.Instance): Instance {
   const { override, checks, maintenance } = message;
-  const annotations = toAnnotations(message.annotations);
-  return {
+  // Copy the fields by name. The defaults of omitted fields exist only on the message's prototype,
+  // and a spread in the middle of a literal makes V8 add each later field separately.
+  const instance: { -readonly [Name in keyof Instance]: Instance[Name] } = {
     service: message.service,
     id: message.id,
-    // Copy the fields by name instead of spreading the message, because the defaults of omitted
-    // fields exist only on its prototype.
-    ...pickRegistrationFields(message),
+    address: message.address,
+    ports: { ...message.ports },
+    protocol: message.protocol,
+    basePath: message.basePath,
+    weight: message.weight,
+    zone: message.zone,
+    host: message.host,
+    tags: { ...message.tags },
+    state: fromStateEnum(message.state) ?? 'DOWN',
     port: message.port,
     registeredAt: message.registeredAt,
     sequence: message.sequence,
     ordinal: message.ordinal,
     url: message.url,
     overridden: message.overridden,
-    ports: { ...message.ports },
-    tags: { ...message.tags },
-    state: fromStateEnum(message.state) ?? 'DOWN',
     revision: asRevision(message.revision),
     createRevision: asRevision(message.createRevision),
     incarnation: asRevision(message.incarnation),
-    ...(override !== undefined && { override: fromOverrideMessage(override) }),
-    ...(checks.length > 0 && { checks: checks.map(fromCheckMessage) }),
-    ...(maintenance.length > 0 && { maintenance: maintenance.map(fromMaintenanceMessage) }),
-    ...(annotations && { annotations }),
-    ...(message.region && { region: message.region }),
-    ...(message.reasons.length > 0 && { reasons: fromReasonNames(message.reasons) }),
-    ...(message.suspect && { suspect: true as const }),
   };
+  const annotations = toAnnotations(message.annotations);
+  if (override !== undefined) instance.override = fromOverrideMessage(override);
+  if (checks.length > 0) instance.checks = checks.map(fromCheckMessage);
+  if (maintenance.length > 0) instance.maintenance = maintenance.map(fromMaintenanceMessage);
+  if (annotations) instance.annotations = annotations;
+  if (message.region) instance.region = message.region;
+  if (message.reasons.length > 0) instance.reasons = fromReasonNames(message.reasons);
+  if (message.suspect) instance.suspect = true;
+  return instance;
 }
 
 /**

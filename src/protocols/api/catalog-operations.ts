@@ -3,7 +3,7 @@
  * operator overrides (drains and blocks), timed-out instances and deregistration history.
  */
 
-import { applyFilter, decodeInstances } from '../../common/catalog/instance-filter.js';
+import { applyFilter } from '../../common/catalog/instance-filter.js';
 import { servicePath } from '../../common/codec/instance.js';
 import { encodeSettings, validateSettings } from '../../common/codec/service-settings.js';
 import { toValidationError } from '../../common/codec/validation-error.js';
@@ -25,6 +25,8 @@ import {
 } from '../../common/rpc/proto-conversions.js';
 import { toReleaseMessage } from '../../common/rpc/release-messages.js';
 import type { MemberApi } from '../../server/member/member-api.js';
+import type { QueryResult } from '../../server/member/read-query-types.js';
+import { decodePage } from './cache/page-decoder.js';
 import { HOST_OPERATIONS } from './host-operations.js';
 import type { Principal } from './member-fanout.js';
 import {
@@ -101,7 +103,11 @@ export function getDrainWaitMs(
  * reach the expected number.
  */
 export function withMissingCount<C extends { readonly up: number }>(counts: C, expected: number) {
-  return { ...counts, missing: Math.max(0, expected - counts.up) };
+  return { ...counts, missing: countMissing(counts, expected) };
+}
+
+function countMissing({ up }: { readonly up: number }, expected: number): number {
+  return Math.max(0, expected - up);
 }
 
 /** The registration operations that are available only within a session. */
@@ -154,7 +160,8 @@ export const CATALOG_OPERATIONS: OperationsOf<
         }
       );
     },
-    ({ nodes = [], more, weights }, request, { regions, drainWaits }, principal) => {
+    ({ nodes = [], more, weights }, request, member, principal) => {
+      const { regions, drainWaits } = member;
       const [root, { service }] = [resolveNamespaceRoot(principal), request];
       const filter = parseInstanceFilter(request.filter) as InstanceFilter | undefined;
       const region = filter?.region && regions.resolve(root, filter.region, service);
@@ -163,7 +170,10 @@ export const CATALOG_OPERATIONS: OperationsOf<
       const polling = { type: 'poll', protocol: 'gRPC', connection: principal } as const;
       const freshness = request.inspectOnly || request.after !== '' ? 'inspection' : polling;
       drainWaits.record({ root, service, region, identities: principal.identities, freshness });
-      const instances = applyFilter(decodeInstances(nodes), filter && { ...filter, region });
+      const page = decodePage(nodes, member, () =>
+        JSON.stringify([member.status().clusterEpoch, root, service, request.after]),
+      );
+      const instances = applyFilter(page, filter && { ...filter, region });
       const lastNode = more ? nodes.at(-1) : undefined;
       return {
         instances: withWeights(instances, weights).map(toInstanceMessage),
@@ -176,21 +186,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
     'services',
     ({ after, limit }) => ({ type: 'services', after, limit }),
     ({ services, more }, _, member, principal) => ({
-      services: services.map(
-        ({ name: service, instances, expected, counts, health, rollout, versions }) => {
-          const cutOffReader = findCutOffReader(service, member, principal);
-          return {
-            service,
-            instances,
-            expected,
-            ...withMissingCount(counts, expected),
-            ...health,
-            ...(rollout && { rollout }),
-            ...(versions && { versions }),
-            ...(cutOffReader && { cutOffReader }),
-          };
-        },
-      ),
+      services: services.map((it) => toSummaryMessage(it, member, principal)),
       nextAfter: more ? (services.at(-1)?.name ?? '') : '',
     }),
   ),
@@ -316,6 +312,35 @@ export const CATALOG_OPERATIONS: OperationsOf<
     },
   ),
 };
+
+type ListedService = (QueryResult & { readonly type: 'services' })['services'][number];
+
+/** Copies the fields by name, because spreads would take most of the time of a large list. */
+function toSummaryMessage(
+  { name, instances, expected, counts, health, rollout, versions }: ListedService,
+  member: MemberApi,
+  principal: Principal,
+) {
+  return {
+    service: name,
+    instances,
+    expected,
+    up: counts.up,
+    starting: counts.starting,
+    draining: counts.draining,
+    down: counts.down,
+    suspect: counts.suspect,
+    since: counts.since,
+    missing: countMissing(counts, expected),
+    health: health.health,
+    reason: health.reason,
+    lost: health.lost,
+    failedShare: health.failedShare,
+    rollout,
+    versions,
+    cutOffReader: findCutOffReader(name, member, principal),
+  } satisfies Record<keyof wire.ServiceSummary, unknown>;
+}
 
 /** The description of a reader has its address, so only the service's operators get it. */
 function maySeeReaders(service: string, { access }: MemberApi, principal: Principal): boolean {

@@ -27,3 +27,5 @@ export const HEARTBEAT_INTERVAL_MS_MIN = 250;
 export const HELD_SESSION_TIMEOUT_MS_MAX = 90_000;
 /** Estimated memory of a node in a member's copy of a wait queue. */
 export const QUEUE_NODE_BYTES = 400;
+/** A smaller page of instances is not cached, because it decodes in a fraction of a round trip. */
+export const CACHED_PAGE_NODES_MIN = 50;

@@ -155,10 +155,12 @@ export const INSTANCES_COUNTED_AT_ONCE_MAX = 100;
 /** A page of services ends before the one at which this many instances were counted for it. */
 export const INSTANCES_COUNTED_PER_PAGE_MAX = 500;
 /**
- * Maximum number of services, sessions, or hosts and their instances, in a page. Each takes up to
- * 0.1 ms to build and encode, several times as long as a node.
+ * Maximum number of services, or of hosts and their instances, in a page. Each takes up to
+ * 0.02 ms to build and encode, about as long as an instance.
  */
-export const PAGE_SUMMARIES_MAX = 200;
+export const PAGE_SUMMARIES_MAX = 1_000;
+/** Maximum number of sessions in a page. Each takes up to 0.1 ms to build and encode. */
+export const PAGE_SESSIONS_MAX = 200;
 /**
  * Minimum size at which a write is authorized before replication, so that a denied write is
  * appended to the Raft log without its body. For smaller writes, replicating the body costs less

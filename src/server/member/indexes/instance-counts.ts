@@ -6,7 +6,11 @@
 
 import { isPinnedPrimary } from '../../../common/catalog/roles.js';
 import { isRoutable } from '../../../common/catalog/routing.js';
-import { type HealthInput, START_TIMEOUT_MS } from '../../../common/catalog/service-health.js';
+import {
+  type CallWindow,
+  type HealthInput,
+  START_TIMEOUT_MS,
+} from '../../../common/catalog/service-health.js';
 import { getStateSince } from '../../../common/catalog/state-since.js';
 import { getExpectedCount } from '../../../common/codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../../common/codec/instance.js';
@@ -97,15 +101,40 @@ export class InstanceCounts implements ServiceIndex {
    * Returns the inputs for a service's health evaluation. `service` is a namespace-qualified name,
    * and `now` is in Unix milliseconds.
    */
-  getHealthInput(service: string, now: number): Omit<HealthInput, 'calls'> {
+  getHealthInput(service: string, now: number, calls: CallWindow): Required<HealthInput> {
     const { tree } = this.#state;
     const counts = this.#getOrCount(service);
     const failover = tree.getFailover(service);
+    const { up, starting, draining, down, suspect, expected, hasVersionShortage } = counts;
+    // A node without an address, such as one of go-kit or Finagle, never counted as an instance.
+    const losses = counts.getLosses(
+      () => tree.departures(service).filter((it) => it.address !== ''),
+      now,
+    );
+    const outages = counts.outages.at(now);
+    const unready = counts.scanUnready(now);
+    const primary = counts.primaryInput(tree.hasPrimaryRecord(service));
+    // Copy the fields by name, because spreads would take most of the time of a list of services.
     return {
-      ...(failover && { failover: failover.rule === 'last_resort' ? 'suspect' : 'healthy' }),
-      // A node without an address, such as one of go-kit or Finagle, never counted as an instance.
-      ...counts.healthInput(() => tree.departures(service).filter((it) => it.address !== ''), now),
-      ...counts.primaryInput(tree.hasPrimaryRecord(service)),
+      up,
+      starting,
+      draining,
+      down,
+      suspect,
+      expected,
+      hasVersionShortage,
+      lost: losses.lost,
+      lastDeparture: losses.lastDeparture,
+      isCrashLooping: outages.isCrashLooping,
+      unreplaced: outages.unreplaced,
+      inMaintenance: unready.inMaintenance,
+      awaitingChecks: unready.awaitingChecks,
+      isStartStuck: unready.isStartStuck,
+      lacksPrimary: primary.lacksPrimary,
+      hasSuspectPrimary: primary.hasSuspectPrimary === true,
+      conflictingClaims: primary.conflictingClaims,
+      failover: failover && (failover.rule === 'last_resort' ? 'suspect' : 'healthy'),
+      calls,
     };
   }
 
@@ -172,8 +201,8 @@ class HealthCounters implements StateCounts {
   /** Reads the instances for the initial count. */
   readonly loader: ServiceLoader;
   readonly #entries = new Map<string, InstanceEntry>();
-  #expected = 0;
-  #hasVersionShortage = false;
+  expected = 0;
+  hasVersionShortage = false;
   readonly #claims: Record<ClaimKind, number> = {
     served: 0,
     suspect: 0,
@@ -194,7 +223,7 @@ class HealthCounters implements StateCounts {
   #losses: InstanceLosses | undefined;
   /** When the latest departed instances were created, by create revision. */
   readonly #departedCreateTimes = new Map<Revision, number>();
-  readonly #outages = new OutageHistory();
+  readonly outages = new OutageHistory();
 
   constructor(loader: ServiceLoader) {
     this.loader = loader;
@@ -216,19 +245,16 @@ class HealthCounters implements StateCounts {
     };
   }
 
-  healthInput(departures: () => readonly Departure[], now: number) {
-    const { up, starting, draining, down, suspect } = this;
+  getLosses(departures: () => readonly Departure[], now: number) {
     const withCreateTime = (departure: Departure) => {
       return { ...departure, createTime: this.#departedCreateTimes.get(departure.createRevision) };
     };
     this.#losses ??= new InstanceLosses(departures().map(withCreateTime), this.#entries, now);
-    const settings = { expected: this.#expected, hasVersionShortage: this.#hasVersionShortage };
-    const history = { ...this.#losses.at(now), ...this.#outages.at(now) };
-    return { up, starting, draining, down, suspect, ...settings, ...history, ...this.#scan(now) };
+    return this.#losses.at(now);
   }
 
   /** Examines the instances that are DOWN or STARTING. */
-  #scan(now: number) {
+  scanUnready(now: number) {
     const result = { inMaintenance: 0, awaitingChecks: 0, isStartStuck: false };
     const mayBeStuck = this.up === 0 && now - this.upChangeTime >= START_TIMEOUT_MS;
     if (this.down === 0 && !mayBeStuck) return result;
@@ -248,12 +274,12 @@ class HealthCounters implements StateCounts {
   setSettings(data: Uint8Array, time: number): void {
     const { fields, release } = decodeServiceNode(data);
     const expected = getExpectedCount(fields);
-    this.#hasVersionShortage = release.shortage !== undefined;
-    if (expected !== this.#expected) {
+    this.hasVersionShortage = release.shortage !== undefined;
+    if (expected !== this.expected) {
       this.since = time;
       this.upChangeTime = time;
     }
-    this.#expected = expected;
+    this.expected = expected;
   }
 
   /** Returns when a condition began, so that a change of an unrelated instance does not move it. */
@@ -262,7 +288,7 @@ class HealthCounters implements StateCounts {
       return this.upChangeTime;
     if (reason === 'primary_conflict' || reason === 'no_primary') return this.#claimChangeTime;
     if (reason === 'failed_over') return this.#failoverChangeTime;
-    if (reason === 'crash_loop') return this.#outages.firstOutageTime;
+    if (reason === 'crash_loop') return this.outages.firstOutageTime;
     if (reason === 'instances_lost') return this.#losses?.lastLossTime;
     if (reason !== 'instances_down' && reason !== 'suspects') return undefined;
     const state = reason === 'suspects' ? 'SUSPECT' : 'DOWN';
@@ -285,7 +311,7 @@ class HealthCounters implements StateCounts {
     this.upChangeTime = time;
     if (!this.loader.isDone) return 0;
     const kind = this.up > up ? 'started' : classifyUpLoss(entry, event.cause);
-    this.#outages.record({ up: this.up, expected: this.#expected, kind, time });
+    this.outages.record({ up: this.up, expected: this.expected, kind, time });
     return this.up - up;
   }
 

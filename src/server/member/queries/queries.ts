@@ -23,7 +23,7 @@ import { compareNames, ROOT } from '../../../common/model/path.js';
 import type { RecordedDeparture } from '../../state/departed-instances.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
-import { PAGE_SUMMARIES_MAX } from '../limits.js';
+import { PAGE_SESSIONS_MAX, PAGE_SUMMARIES_MAX } from '../limits.js';
 import type { Query, QueryResult } from '../read-query-types.js';
 import { listHosts, previewDrain } from './host-queries.js';
 import { addKeyMetadata, listLockSessions, previewLock } from './lock-queries.js';
@@ -277,7 +277,7 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
       const request = {
         namespace: toNamespaceName(root),
         after,
-        limit: pageLimit(limit, PAGE_SUMMARIES_MAX),
+        limit: pageLimit(limit, PAGE_SESSIONS_MAX),
       };
       const { sessions, more } = tree.sessionInfos(request);
       return { type: 'sessions', sessions, more };

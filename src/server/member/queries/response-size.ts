@@ -86,8 +86,11 @@ export function estimateDeliveryBytes(deliveries: readonly Delivery[]): number {
 function estimateValueBytes(value: unknown): number {
   if (typeof value === 'string' || value instanceof Uint8Array) return VALUE_BYTES + value.length;
   if (typeof value !== 'object' || value === null) return VALUE_BYTES;
-  const items = Symbol.iterator in value ? (value as Iterable<unknown>) : Object.values(value);
-  return VALUE_BYTES + sum(items, estimateValueBytes);
+  if (Symbol.iterator in value)
+    return VALUE_BYTES + sum(value as Iterable<unknown>, estimateValueBytes);
+  let bytes = VALUE_BYTES;
+  for (const name in value) bytes += estimateValueBytes((value as Record<string, unknown>)[name]);
+  return bytes;
 }
 
 function sum<Item>(items: Iterable<Item>, measure: (item: Item) => number): number {

@@ -23,8 +23,5 @@ export interface VersionReader {
 
 export function createHealthReader({ counts, callCounts, clock }: HealthReaderDeps): HealthReader {
   return (service) =>
-    evaluateHealth({
-      ...counts.getHealthInput(service, clock.wallMs()),
-      calls: callCounts.getWindow(service),
-    });
+    evaluateHealth(counts.getHealthInput(service, clock.wallMs(), callCounts.getWindow(service)));
 }

@@ -61,35 +61,35 @@ export function listServices(
   // A read that precedes a pipelined write cannot wait for `advanceIndexes`. End its page early
   // instead of decoding a large catalog in one step.
   let budget = INSTANCES_COUNTED_PER_PAGE_MAX;
-  let length = 0;
   let rolloutBytes = 0;
-  while (length < services.length && budget > 0 && rolloutBytes < PAGE_BYTES_MAX) {
-    const { name, rollout } = services[length]!;
-    budget -= counts.advanceCount(qualifyName(root, name), budget);
-    if (budget === 0 && length > 0) break;
-    length++;
-    if (rollout !== undefined) rolloutBytes += 2 * SUMMARY_TEXT_BYTES_MAX;
-    const summary = versions.summarize(qualifyName(root, name));
-    if (summary !== undefined) rolloutBytes += Buffer.byteLength(JSON.stringify(summary));
-  }
-  const summaries = services.slice(0, length).map(({ name, ...settings }) => {
+  const summaries = [];
+  for (const { name, expected, rollout } of services) {
+    if (budget === 0 || rolloutBytes >= PAGE_BYTES_MAX) break;
     const qualifiedName = qualifyName(root, name);
+    budget -= counts.advanceCount(qualifiedName, budget);
+    if (budget === 0 && summaries.length > 0) break;
+    const versionSummary = versions.summarize(qualifiedName);
+    if (rollout !== undefined) rolloutBytes += 2 * SUMMARY_TEXT_BYTES_MAX;
+    if (versionSummary) rolloutBytes += Buffer.byteLength(JSON.stringify(versionSummary));
     const health = healthOf(qualifiedName);
-    return {
+    const stateCounts = counts.getCounts(qualifiedName, health.reason);
+    summaries.push({
       name,
-      ...settings,
-      ...withTotal(counts.getCounts(qualifiedName, health.reason)),
+      expected,
+      instances: countInstances(stateCounts),
+      counts: stateCounts,
       health,
-      versions: versions.summarize(qualifiedName),
-    };
-  });
-  return { type: 'services', services: summaries, more: more || length < services.length };
+      versions: versionSummary,
+      ...(rollout && { rollout }),
+    });
+  }
+  const isCut = summaries.length < services.length;
+  return { type: 'services', services: summaries, more: more || isCut };
 }
 
 /** The number of children would include the other nodes that clients store beside instances. */
-function withTotal(counts: StateCounts) {
-  const { up, starting, draining, down, suspect } = counts;
-  return { instances: up + starting + draining + down + suspect, counts };
+function countInstances({ up, starting, draining, down, suspect }: StateCounts): number {
+  return up + starting + draining + down + suspect;
 }
 
 export function viewService(
@@ -99,11 +99,13 @@ export function viewService(
 ): QueryResult {
   const node = tree.get(servicePath(service));
   const health = healthOf(service);
+  const stateCounts = counts.getCounts(service, health.reason);
   const view = {
     service: toClientName(service),
     exists: node !== undefined,
     settings: tree.settings(service),
-    ...withTotal(counts.getCounts(service, health.reason)),
+    instances: countInstances(stateCounts),
+    counts: stateCounts,
     health,
   };
   return { type: 'service', service: view };

@@ -30,8 +30,7 @@ class Service {
   }
 
   get health() {
-    const input = this.#counts.getHealthInput('web', this.#driver.time);
-    return evaluateHealth({ ...input, calls: NO_CALLS });
+    return evaluateHealth(this.#counts.getHealthInput('web', this.#driver.time, NO_CALLS));
   }
 
   wait(ms: number): void {
