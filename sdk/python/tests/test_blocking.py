@@ -1,5 +1,6 @@
 """The blocking API. Comments name the reports that other clients have had."""
 
+import contextlib
 import gc
 import os
 import threading
@@ -8,7 +9,7 @@ import pytest
 from support import eventually, find_free_port, is_change, list_threads
 
 import rollcall
-from rollcall._core import limits
+from rollcall._core import engine, lease, limits, subscription
 
 
 # python-etcd3 291 and 997: each client leaks its watcher thread, which fails after the close.
@@ -242,3 +243,31 @@ def test_close_takes_locks_away_only_after_the_drain(cluster, name):
         has_drained = registration.wait(0)
     closing.join()
     assert has_drained
+
+
+def test_a_process_refuses_locks_and_watches_beyond_its_limits(client, name, monkeypatch):
+    for kind, create, end in (
+        (lease.Lease, lambda it: it.create_ephemeral(f"/{name}-", sequential=True), "release"),
+        (subscription.Subscription, lambda it: it.watch(f"/{name}"), "close"),
+    ):
+        monkeypatch.setattr(kind, "_quota", engine.Quota(2, "things", "end one"))
+        with rollcall.connect() as other, create(client), create(other) as second:
+            with pytest.raises(rollcall.RollcallError, match="already has 2 things") as error:
+                create(client)
+            assert (error.value.code, error.value.outcome) == ("OVERLOADED", "not-applied")
+            getattr(second, end)()
+            eventually(lambda kind=kind: len(kind._quota.users) == 1)
+            getattr(create(client), end)()
+
+
+@pytest.mark.slow
+def test_of_a_thousand_locks_those_within_the_limit_are_kept(client, name):
+    held = []
+    for number in range(1000):
+        with contextlib.suppress(rollcall.RollcallError):
+            held.append(client.lock(f"/{name}/{number}").acquire())
+    assert len(held) == limits.LEASES_MAX
+    assert not held[0].lost.wait(limits.LEASE_TIMEOUT + 2)
+    assert not any(it.lost for it in held)
+    for it in held:
+        it.release()

@@ -174,7 +174,7 @@ async function setUp(context: TestContext) {
     await eventually(() => {
       const { instances } = views.get(service)!;
       const own = instances.filter(({ port, state }) => port === server.port && state === 'UP');
-      expect(own, server.stderr).toHaveLength(service === 'orders' ? WORKERS : 1);
+      expect(own, server.stderr).toHaveLength(1);
     });
     return server;
   };

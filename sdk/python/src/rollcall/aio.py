@@ -76,7 +76,7 @@ class Client(_Closable):
     def lifespan(
         self, service: str, *, port: int, **options: Unpack[RegisterOptions]
     ) -> Callable[..., contextlib.AbstractAsyncContextManager[None]]:
-        """Returns a lifespan for an ASGI application, which registers each of its workers.
+        """Returns a lifespan for an ASGI application, which registers its port.
 
         The instance is UP once the port accepts connections, and drains before the server sees
         SIGTERM. If the cluster is unreachable, the application starts, and registers later.
@@ -87,19 +87,21 @@ class Client(_Closable):
             starting: RegisterOptions = {**options, "ready": False}
             engine, loop = self._core.get_engine(), asyncio.get_running_loop()
             state = registration.Registration(engine, service, port, starting, loop)
-            await state.runtime.run_async(state.yield_to_port_owner())
+            is_ready = options.get("ready", True)
+            await state.runtime.run_async(state.prepare_lifespan(is_ready=is_ready))
             with signals.starting(state, options.get("handle_signals", True)):
-                handle = Registration(state)
-            async with handle:
                 try:
                     await state.runtime.run_async(state.wait_registered(None))
                 except RollcallError as error:
                     if not error.retryable:
                         raise
                     logger.warning("%s; starting anyway, and still trying", error)
-                if options.get("ready", True):
+            try:
+                if is_ready:
                     state.runtime.submit(state.set_ready_when_listening())
                 yield
+            finally:
+                await Registration(state)._close(asyncio.current_task())
 
         return run
 
@@ -211,8 +213,11 @@ class Registration(handles.RegistrationBase, _Closable):
             await self._registration.runtime.run_async(self._registration.drain())
 
     async def close(self) -> None:
+        await self._close(None)
+
+    async def _close(self, closer: object) -> None:
         with contextlib.suppress(ClosedError):
-            await self._registration.runtime.run_async(self._registration.close())
+            await self._registration.runtime.run_async(self._registration.close(closer))
         signals.restore_handlers()
 
 

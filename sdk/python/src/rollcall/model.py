@@ -132,7 +132,7 @@ class RegisterOptions(TypedDict, total=False):
     """The options of `register` and `lifespan`."""
 
     id: str
-    """Default: HOSTNAME-PORT, followed by the PID in a worker process."""
+    """Default: HOSTNAME-PORT."""
     address: str
     """The address that callers use. Default: that of the route to the members."""
     listen_address: str

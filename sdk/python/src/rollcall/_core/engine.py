@@ -8,6 +8,7 @@ import sys
 import threading
 import time
 import weakref
+from typing import ClassVar
 
 from ..errors import ClosedError, InvalidArgumentError, RollcallError
 from .config import Config
@@ -15,11 +16,30 @@ from .connection import Connection
 from .runtime import Flag, Notifier, Runtime
 
 
+class Quota:
+    """Limits the resources of one kind in this process. It has no lock, which a fork could copy."""
+
+    def __init__(self, limit: int, kind: str, hint: str) -> None:
+        self._limit = limit
+        self._text = f"this process already has {limit} {kind}, which is the limit; {hint}"
+        self.users: set[Resource] = set()
+
+    def admit(self, resource: Resource) -> None:
+        self.users.add(resource)
+        if len(self.users) > self._limit:
+            runtimes = ((it, it.runtime) for it in self.users.copy())
+            self.users -= {it for it, its in runtimes if its.is_inherited or its.is_stopped}
+        if len(self.users) > self._limit:
+            self.users.discard(resource)
+            raise RollcallError(self._text, code="OVERLOADED", retryable=True)
+
+
 class Resource:
     """Something that runs in the background until it or its client is closed."""
 
     close_phase = 1
     """A client drains its servers (0), then stops other work (1), then ends what both use (2)."""
+    _quota: ClassVar[Quota | None] = None
 
     def __init__(self, engine: Engine) -> None:
         self.engine = engine
@@ -35,6 +55,8 @@ class Resource:
         """Starts `_run`, from any thread."""
         if self.engine.is_closing:
             raise ClosedError("the client is closed")
+        if self._quota:
+            self._quota.admit(self)
         self.runtime.post(self._start)
 
     async def close(self, closer: object = None) -> None:
@@ -60,6 +82,8 @@ class Resource:
             self._task.cancel()
 
     def _finish(self) -> None:
+        if self._quota:
+            self._quota.users.discard(self)
         self.engine.resources.discard(self)
         self.ended.set()
         self._changed.notify()

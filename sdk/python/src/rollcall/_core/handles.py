@@ -110,7 +110,7 @@ class RegistrationBase:
 
     @property
     def instance(self) -> Instance | None:
-        """The instance as the cluster last listed it, or None before it is registered."""
+        """The instance as the cluster last listed it. None unless this process registered it."""
         return self._registration.instance
 
     @property

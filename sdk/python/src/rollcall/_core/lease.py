@@ -21,7 +21,7 @@ from ..errors import (
 from ..v1 import coordination_pb2 as pb
 from . import limits
 from .config import logger
-from .engine import Engine, Resource
+from .engine import Engine, Quota, Resource
 from .rpc import Channel, Stream
 from .runtime import Backoff, Flag, read_clock
 
@@ -51,6 +51,11 @@ class Grant:
 class Lease(Resource):
     """One place, which is renewed and moves between members until it is left."""
 
+    _quota = Quota(
+        limits.LEASES_MAX,
+        "locks, waits for locks, ephemeral nodes and groups",
+        "release some, or share keys in a group",
+    )
     _method: ClassVar[str]
     _request: ClassVar[Callable[..., Message]]
     _response: ClassVar[type[Message]]

@@ -15,6 +15,11 @@ EPOCH_TIMEOUT = 10.0
 # A failover is routine, so only a longer outage is logged.
 OUTAGE_WARNING_DELAY = 30.0
 
+# grpcio needs threads for each stream, which wake ten times per second. From about 1,000 streams
+# on, they occupy the interpreter, and leases are renewed too late. Both limits are for a process.
+LEASES_MAX = 250
+SUBSCRIPTIONS_MAX = 500
+
 # A watch whose consumer is this far behind pauses. Each event counts for at least 4 KiB.
 WATCH_BACKLOG_BYTES_MAX = 16 * 1024 * 1024
 EVENT_OVERHEAD_BYTES = 4096
@@ -22,6 +27,9 @@ EVENT_OVERHEAD_BYTES = 4096
 DRAIN_CONFIRMATION_TIMEOUT = 3.0
 UNCONFIRMED_DRAIN_WAIT = 0.25
 SUCCESSOR_TIMEOUT = 20.0
+# A worker that has no signal this long after another is not stopping with it.
+WORKER_SIGNAL_DELAY = 2.0
+WORKER_POLL_INTERVAL = 0.1
 CHECK_OUTPUT_BYTES_MAX = 4096
 # The time that work under a lock or key gets to return when the client closes.
 SHUTDOWN_TIMEOUT = 7.0

@@ -10,7 +10,6 @@ import socket
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from pathlib import Path
 from typing import get_args
 
 from google.protobuf.message import Message
@@ -24,6 +23,7 @@ from .discovery import parse_instance
 from .engine import Engine, Resource, is_forked
 from .rpc import Channel, Stream
 from .runtime import Backoff, Callback, Flag
+from .workers import Workers
 
 _FINAL_CODES = ("DEREGISTERED", "ID_IN_USE", "DENIED", "INVALID_ARGUMENT", "TOO_LARGE")
 _FAILURES_UNTIL_CRITICAL = 2
@@ -66,6 +66,7 @@ class Registration(Resource):
         self._app_loop = app_loop
         self._request = _create_request(service, port, options)
         self._is_ready = options.get("ready", True)
+        self._check_timeout = options.get("check_timeout", 2.0)
         checks = options.get("checks", {})
         self._functions = {name: it for name, it in checks.items() if callable(it)}
         self._checks = {
@@ -79,13 +80,21 @@ class Registration(Resource):
         self._check_errors: dict[str, RollcallError] = {}
         self._drain_task: asyncio.Task[None] | None = None
         self._drain_wait: float | None = None
+        self._is_draining = False
         self._is_closing = False
-        self._earlier_siblings = _list_sibling_workers()
+        self._is_worker = _is_worker()
+        self._workers = Workers()
+        self._is_standby = False
+        """True while another worker keeps the instance registered."""
+        self._has_successor = False
 
-    async def yield_to_port_owner(self) -> None:
-        """Keeps a second server, which is about to fail on a busy port, from taking the ID."""
-        host = self._options.get("listen_address", "localhost")
-        if not self._request.worker and not self._request.takeover:
+    async def prepare_lifespan(self, *, is_ready: bool) -> None:
+        if self._is_worker:
+            # The instance of a predecessor must not fall back to STARTING.
+            self._is_ready = is_ready and await self._is_port_open()
+        elif not self._request.takeover:
+            # A second server, which is about to fail on a busy port, must not take the ID.
+            host = self._options.get("listen_address", "localhost")
             self._request.if_free = await _is_listening(host, self._request.port)
 
     async def wait_registered(self, timeout: float | None) -> None:
@@ -117,67 +126,49 @@ class Registration(Resource):
     async def set_ready_when_listening(self) -> None:
         """Waits for the server's port. An ASGI server opens it only after the lifespan starts."""
         started_at, has_warned = time.monotonic(), False
-        await self._changed.wait_for(lambda: self.instance or self.ended.is_set())
-        while self.instance and not self.ended.is_set():
-            # An address that the application has set may be reachable only from outside.
-            local = self._options.get("listen_address", "localhost")
-            for host in [local] * ("address" in self._options) + [self.instance.address]:
-                if await _is_listening(host, self.instance.port):
-                    self._is_ready = True
-                    return self._changed.notify()
+        await self._changed.wait_for(
+            lambda: self.instance or self._is_standby or self.ended.is_set()
+        )
+        while not self.ended.is_set():
+            if await self._is_port_open():
+                self._is_ready = True
+                return self._changed.notify()
             if not has_warned and time.monotonic() - started_at > limits.READY_TIMEOUT:
                 has_warned = True
-                logger.warning("%s accepts no connection, so it stays STARTING", self.instance.url)
+                logger.warning("%s accepts no connection, so it stays STARTING", self._name)
             await asyncio.sleep(1 if has_warned else 0.02)
+
+    async def _is_port_open(self) -> bool:
+        port, local = self._request.port, self._options.get("listen_address")
+        # An address that the application has set may be reachable only from outside.
+        if "address" in self._options and await _is_listening(local or "localhost", port):
+            return True
+        endpoint = self.connection.config.endpoints[0]
+        host = self._request.address or local or await _find_route_address(endpoint)
+        return await _is_listening(host or "localhost", port)
 
     async def drain(self) -> None:
         """Returns when callers have stopped picking the instance. Cancelling does not undo it."""
-        await asyncio.shield(self.start_drain())
-
-    def start_drain(self) -> asyncio.Task[None]:
         self._drain_task = self._drain_task or self.runtime.spawn(self._drain())
-        return self._drain_task
-
-    async def drain_after_successors(self) -> None:
-        """Drains once the workers that gunicorn has just forked serve, or after 20 s.
-
-        In a reload, gunicorn stops the old workers before the new ones have loaded the application.
-        """
-        deadline = time.monotonic() + limits.SUCCESSOR_TIMEOUT
-        arrived = set(self._earlier_siblings)
-        with contextlib.suppress(RollcallError):
-            while self.instance and not self._options.get("id") and time.monotonic() < deadline:
-                if _list_sibling_workers() <= arrived:
-                    break
-                arrived |= await self._list_started_workers()
-                await asyncio.sleep(0.1)
-        await self.drain()
-
-    async def _list_started_workers(self) -> set[str]:
-        own, workers = self._request, set[str]()
-        request = pb.InstancesRequest(service=own.service, applies_splits=True, inspect_only=True)
-        while True:
-            deadline = time.monotonic() + 1
-            page = await self.connection.call(
-                "Catalog/Instances", request, pb.InstancesResponse, deadline, is_write=False
-            )
-            workers |= {
-                it.id.rpartition("-")[2]
-                for it in page.instances
-                if (it.address, it.port) == (own.address, own.port)
-                and it.state != pb.INSTANCE_STATE_STARTING
-            }
-            if not page.next_after:
-                return workers
-            request.after = page.next_after
+        await asyncio.shield(self._drain_task)
 
     async def close(self, closer: object = None) -> None:
+        """`closer` is None if the application ends only this registration."""
         self._is_closing = True
-        await self.drain()
+        # After `max_requests`, a worker exits without a signal, and its master keeps the port open.
+        is_exiting = closer is not None and self._workers.is_under_gunicorn
+        if is_exiting and not self._drain_task and await self._is_port_open():
+            self._has_successor = True
+        else:
+            await self.drain()
         self._changed.notify()
         await self._changed.wait_for(self.ended.is_set)
 
     async def _drain(self) -> None:
+        if await self._workers.wait_for_successor():
+            self._has_successor = True
+            return self._changed.notify()
+        self._is_draining = True
         self._changed.notify()
         if self.instance:
             await self._changed.wait_for(
@@ -185,6 +176,8 @@ class Registration(Resource):
                 limits.DRAIN_CONFIRMATION_TIMEOUT,
             )
             await asyncio.sleep(self._drain_wait or limits.UNCONFIRMED_DRAIN_WAIT)
+        self._workers.release()
+        await self._workers.wait_for_holder()
         self.drained.set()
         self._changed.notify()
 
@@ -196,36 +189,46 @@ class Registration(Resource):
         *,
         is_update: bool = False,
     ) -> None:
+        def is_settled() -> object:
+            return is_done() or self._is_standby
+
         self._changed.notify()
         await self._changed.wait_for(
-            lambda: is_done() or self.ended.is_set() or (self._rejection and not self.instance),
+            lambda: is_settled() or self.ended.is_set() or (self._rejection and not self.instance),
             self.engine.get_deadline(timeout) - time.monotonic(),
         )
         if self.ended.is_set():
             raise copy.copy(self.error) or ClosedError(
                 f"the registration of {self._name} is closed"
             )
-        if not is_done():
+        if not is_settled():
             error = copy.copy(self._rejection) or self.connection.create_timeout_error(action)
             # An update is retained, and sent when a member is available again.
             error.outcome = "unknown" if is_update else "not-applied"
             raise error
 
     def _get_state(self) -> pb.InstanceState:
-        if self._drain_task:
+        if self._is_draining:
             return pb.INSTANCE_STATE_DRAINING
         has_passed = self._functions.keys() <= self._checks.keys()
         return pb.INSTANCE_STATE_UP if self._is_ready and has_passed else pb.INSTANCE_STATE_STARTING
 
     async def _run(self) -> None:
-        jobs = [self._keep_registered(), self._send_updates()]
+        if self._is_worker:
+            addressing = [self._options.get(it) for it in ("id", "address", "listen_address")]
+            self._workers.join((self._name, addressing, self.connection.config.endpoints))
+        jobs = [self._keep_registered(), self._send_updates(), self._mark_ready()]
         jobs += [self._run_check(name, function) for name, function in self._functions.items()]
         tasks = [self.runtime.spawn(job) for job in jobs]
         try:
             await self._changed.wait_for(
-                lambda: self.error or (self._is_closing and self.drained.is_set())
+                lambda: (
+                    self.error
+                    or self._has_successor
+                    or (self._is_closing and self.drained.is_set())
+                )
             )
-            if (link := self._get_open_link()) and not self.error:
+            if (link := self._get_open_link()) and not self.error and not self._has_successor:
                 tasks[1].cancel()
                 request = pb.CloseRegistrationRequest(
                     service=self._request.service, id=self._request.id
@@ -242,10 +245,34 @@ class Registration(Resource):
                     self._link.close()
 
     def _finish(self) -> None:
+        # A holder keeps its place, so that another worker does not undo a deregistration.
+        if not self.error or self.error.code != "DEREGISTERED":
+            self._workers.close()
         self.drained.set()
         super()._finish()
 
+    def _is_up(self) -> bool:
+        return self._get_state() == pb.INSTANCE_STATE_UP and not self._drain_task
+
+    async def _mark_ready(self) -> None:
+        await self._changed.wait_for(self._is_up)
+        self._workers.mark_ready()
+
+    async def _wait_until_holder(self) -> None:
+        # Without the first results of its checks, a successor would make the instance STARTING.
+        await self._changed.wait_for(
+            lambda: self._functions.keys() <= self._checks.keys(), self._check_timeout
+        )
+        while self._drain_task or not self._workers.try_hold(is_ready=self._is_up()):
+            self._is_standby = True
+            self._changed.notify()
+            await asyncio.sleep(limits.WORKER_POLL_INTERVAL)
+        # The end of this worker's stream must leave the instance to its successor.
+        self._request.keep_on_cancel = True
+
     async def _keep_registered(self) -> None:
+        if self._is_worker:
+            await self._wait_until_holder()
         backoff = Backoff()
         while True:
             previous = self._link
@@ -257,7 +284,7 @@ class Registration(Resource):
                 if error.code == "ID_IN_USE" and self._request.id != self._options.get("id", ""):
                     self._request.id, self._request.if_free = "", False
                 elif error.code in _FINAL_CODES:
-                    if self.instance:
+                    if self.instance or self._is_standby:
                         logger.error("the registration of %s has ended: %s", self._name, error)
                     self.error = error
                     return self._changed.notify()
@@ -280,7 +307,7 @@ class Registration(Resource):
         request.checks.extend(self._checks.values())
         channel = Channel(self.runtime, self.connection.config, shared.endpoint)
         # Only SetState returns the drain wait, so that state counts as unconfirmed.
-        link = _Link(channel, None if self._drain_task else request.state, dict(self._checks))
+        link = _Link(channel, None if self._is_draining else request.state, dict(self._checks))
         try:
             link.stream = Stream(
                 channel, "Catalog/RegisterStream", request, pb.RegisterStreamResponse
@@ -306,7 +333,7 @@ class Registration(Resource):
             logger.warning("%s has taken the ID of %s", response.instance.url, self._name)
         request.if_free, request.takeover, self._rejection = is_replaced, False, None
         if not is_replaced:
-            self.instance = parse_instance(response.instance)
+            self.instance, self._is_standby = parse_instance(response.instance), False
             request.id, request.address = self.instance.id, self.instance.address
         self._changed.notify()
 
@@ -339,7 +366,7 @@ class Registration(Resource):
         """Sends one difference. Checks go first, so that an unhealthy instance is never UP."""
         service, instance_id, state = self._request.service, self._request.id, self._get_state()
         changed = [it for it in self._checks.values() if link.checks.get(it.id) != it]
-        if not changed or (self._drain_task and link.state != state):
+        if not changed or (self._is_draining and link.state != state):
             link.state = None
             request = pb.SetStateRequest(service=service, id=instance_id, state=state)
             response = await self._call(link, "SetState", request, pb.SetStateResponse)
@@ -368,7 +395,7 @@ class Registration(Resource):
         )
 
     async def _run_check(self, name: str, function: Callable[[], object]) -> None:
-        timeout = self._options.get("check_timeout", 2.0)
+        timeout = self._check_timeout
         call: Callback | None = None
         failures = 0
         try:
@@ -409,25 +436,17 @@ async def _is_listening(host: str, port: int) -> bool:
     return False
 
 
-def _list_sibling_workers() -> set[str]:
-    """Returns the PIDs of all workers if this process is one of gunicorn on Linux."""
-    if os.environ.get("SERVER_SOFTWARE", "").startswith("gunicorn"):
-        with contextlib.suppress(OSError):
-            parent = os.getppid()
-            # The master has the same environment, but its parent runs another program.
-            if Path(f"/proc/{parent}/exe").samefile("/proc/self/exe"):
-                return set(Path(f"/proc/{parent}/task/{parent}/children").read_text().split())
-    return set()
+def _is_worker() -> bool:
+    return (
+        is_forked()
+        or multiprocessing.parent_process() is not None
+        or os.environ.get("SERVER_SOFTWARE", "").startswith("gunicorn")
+    )
 
 
 def _create_request(service: str, port: int, options: RegisterOptions) -> pb.RegisterStreamRequest:
     if not 0 < port < 65536:
         raise InvalidArgumentError(f"the port must be from 1 to 65535, got {port}")
-    is_worker = (
-        is_forked()
-        or multiprocessing.parent_process() is not None
-        or os.environ.get("SERVER_SOFTWARE", "").startswith("gunicorn")
-    )
     return pb.RegisterStreamRequest(
         service=service,
         id=options.get("id"),
@@ -443,7 +462,6 @@ def _create_request(service: str, port: int, options: RegisterOptions) -> pb.Reg
         takeover=options.get("takeover", False),
         host=os.environ.get("ROLLCALL_HOST"),
         hostname=socket.gethostname(),
-        worker=str(os.getpid()) if is_worker else "",
         label=f"{socket.gethostname()}/{os.getpid()} python",
         heartbeat_interval_ms=limits.HEARTBEAT_MS,
     )

@@ -97,7 +97,7 @@ def _can_delay(handler: object) -> bool:
 def _drain(registrations: list[Registration], number: int) -> None:
     for registration in registrations:
         with contextlib.suppress(ClosedError):
-            registration.runtime.submit(registration.drain_after_successors())
+            registration.runtime.submit(registration.drain())
     for registration in registrations:
         registration.drained.wait()
     if sys.platform == "win32":

@@ -12,7 +12,7 @@ from ..errors import ClosedError, DeniedError, RollcallError, UnauthenticatedErr
 from ..model import Freshness
 from . import limits
 from .config import logger
-from .engine import Engine, Resource
+from .engine import Engine, Quota, Resource
 from .rpc import Channel, Stream
 from .runtime import Backoff, call_soon, resolve
 
@@ -25,6 +25,9 @@ class Subscription(Resource):
     """A snapshot and all later changes. Subclasses assemble them, and call `_commit`."""
 
     close_phase = 2
+    _quota = Quota(
+        limits.SUBSCRIPTIONS_MAX, "views, values and watches", "close some, or watch a subtree"
+    )
     _method: ClassVar[str]
     _response: ClassVar[type[Message]]
 
