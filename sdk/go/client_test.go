@@ -50,7 +50,7 @@ func TestClientLifetime(t *testing.T) {
 
 	// etcd-io/etcd#6605, #5200.
 	t.Run("no goroutine outlives Close", func(t *testing.T) {
-		client, ctx := cluster.Connect(t), context.Background()
+		client, ctx := cluster.Connect(t), patient(t)
 		serve(t, client, "leak", &rollcall.RegisterOptions{Checks: []rollcall.Check{{ID: "a", Probe: func(context.Context) error { return nil }}}}, respondWith("ok"))
 		view := must(client.Discover(ctx, "leak", nil))
 		view.Ready(ctx)
@@ -71,7 +71,7 @@ func TestClientLifetime(t *testing.T) {
 		conn.Close()
 		eventually(t, func() bool { return len(listGoroutines()) == 0 })
 		other := cluster.Connect(t)
-		expectEqual(t, len(must(other.Discover(ctx, "leak", nil)).Instances()), 0)
+		discover(t, other, "leak", 0)
 		_, err := other.Get(ctx, "/leak/node")
 		expectError(t, err, rollcall.ErrNoNode)
 		must(other.Lock(ctx, "/leak/lock", &rollcall.LockOptions{Try: true})).Release()
@@ -131,6 +131,8 @@ func TestClientLifetime(t *testing.T) {
 			expectError(t, err, rollcall.ErrUnavailable)
 			_, err = client.Share(short(), "/a", nil, nil, nil)
 			expectError(t, err, context.DeadlineExceeded)
+			_, err = client.Register(withTimeout(t, 0), "a", listen(t), nil)
+			expectError(t, err, rollcall.ErrUnavailable)
 			time.AfterFunc(10*time.Millisecond, func() { client.Close() })
 			for _, err = range client.WatchInstances(t.Context(), "a", nil) {
 			}

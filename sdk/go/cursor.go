@@ -82,7 +82,7 @@ func (c *cursor) load(revision uint64) {
 }
 
 func (c *cursor) setStale(isStale bool) {
-	if c.isStale != isStale {
+	if c.isLoaded && c.isStale != isStale {
 		c.isStale = isStale
 		c.onStale(isStale)
 	}

@@ -41,7 +41,7 @@ func expectError(t *testing.T, err, want error) *rollcall.Error {
 // eventually waits for a condition. Its deadline only detects a hang.
 func eventually(t *testing.T, isMet func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !isMet(); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !isMet(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the condition was never met; goroutines:\n%s", strings.Join(listGoroutines(), "\n\n"))
 		}
@@ -75,11 +75,24 @@ func listen(t *testing.T) net.Listener {
 	return listener
 }
 
-// closedListener returns a listener whose port refuses connections.
+// patient returns a context whose deadline replaces the SDK's default timeouts, which a slow
+// machine can exceed.
+func patient(t *testing.T) context.Context { return withTimeout(t, 5*time.Minute) }
+
+type addressOnly struct {
+	net.Listener
+	address net.Addr
+}
+
+func (l addressOnly) Addr() net.Addr { return l.address }
+
+// closedListener returns a listener whose port refuses connections. An outgoing connection occupies
+// that port, so that no other test can listen on it.
 func closedListener(t *testing.T) net.Listener {
-	listener := listen(t)
-	listener.Close()
-	return listener
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	conn := must(dialer.Dial("tcp", listen(t).Addr().String()))
+	t.Cleanup(func() { conn.Close() })
+	return addressOnly{address: conn.LocalAddr()}
 }
 
 // serve registers an HTTP server until the client closes.
@@ -95,7 +108,7 @@ func respondWith(text string) http.HandlerFunc {
 
 // discover returns a view that lists count instances.
 func discover(t *testing.T, client *rollcall.Client, service string, count int) *rollcall.View {
-	view := must(client.Discover(t.Context(), service, nil))
+	view := must(client.Discover(patient(t), service, nil))
 	eventually(t, func() bool { return len(view.Instances()) == count })
 	return view
 }

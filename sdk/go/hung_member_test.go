@@ -21,7 +21,7 @@ import (
 func TestLeasesEndWhileTheMemberHangs(t *testing.T) {
 	t.Parallel()
 	cluster := rollcalltest.Start(t)
-	client, ctx := cluster.Connect(t), t.Context()
+	client, ctx := cluster.Connect(t), patient(t)
 	starts, stops := make(chan uint64, 10), make(chan error, 10)
 	group := must(client.Share(ctx, "/group", []string{"a"}, func(ctx context.Context, key rollcall.OwnedKey) error {
 		starts <- key.FencingToken
@@ -35,7 +35,7 @@ func TestLeasesEndWhileTheMemberHangs(t *testing.T) {
 	lost := held.Context().Done()
 
 	resume := pauseMember(t, cluster)
-	_, err := client.Put(withTimeout(t, 100*time.Millisecond), "/unknown", nil)
+	_, err := client.Put(withTimeout(t, time.Second), "/unknown", nil)
 	expectEqual(t, expectError(t, err, rollcall.ErrTimeout).OutcomeUnknown, true)
 	<-lost
 	expectError(t, context.Cause(held.Context()), rollcall.ErrSessionExpired)
@@ -52,7 +52,7 @@ func TestAHungMemberIsDetectedWhileTheClientKeepsSending(t *testing.T) {
 	t.Parallel()
 	cluster := rollcalltest.Start(t)
 	client := cluster.Connect(t)
-	value := must(client.Value(t.Context(), "/flag"))
+	value := must(client.Value(patient(t), "/flag"))
 	resume := pauseMember(t, cluster)
 	eventually(t, func() bool {
 		for range 4 {

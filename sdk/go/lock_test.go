@@ -23,7 +23,7 @@ func countChildren(t *testing.T, client *rollcall.Client, path string) (count in
 
 func TestLocks(t *testing.T) {
 	t.Parallel()
-	client, ctx := rollcalltest.Start(t).Connect(t), t.Context()
+	client, ctx := rollcalltest.Start(t).Connect(t), patient(t)
 
 	t.Run("the goroutines of one client exclude each other", func(t *testing.T) {
 		var holders atomic.Int32

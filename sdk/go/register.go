@@ -277,14 +277,15 @@ func (r *Registration) awaitStream(ctx context.Context) (*registerStream, *Error
 		switch {
 		case err != nil:
 			return nil, err
+		case ctx.Err() != nil:
+			_, err = r.client.members.await(ctx) // It names the cause of a timeout.
+			return nil, err
 		case r.streams.Err() != nil:
 			return nil, cmp.Or(r.getError(), newClosedError())
 		case isUsable:
 			return s, nil
-		case !await(ctx, changed):
-			_, err = r.client.members.await(ctx) // It names the cause of a timeout.
-			return nil, err
 		}
+		await(ctx, changed)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 
 func TestRegistration(t *testing.T) {
 	t.Parallel()
-	client, ctx := rollcalltest.Start(t).Connect(t), t.Context()
+	client, ctx := rollcalltest.Start(t).Connect(t), patient(t)
 	awaitState := func(t *testing.T, view *rollcall.View, state rollcall.State) {
 		eventually(t, func() bool { list := view.Instances(); return len(list) == 1 && list[0].State == state })
 	}
@@ -33,7 +33,7 @@ func TestRegistration(t *testing.T) {
 		view := discover(t, client, "drain", 1)
 		expectEqual(t, readBody((&http.Client{Transport: view.Transport(nil)}).Get("http://drain/")), "late")
 		expectEqual(t, <-served, nil)
-		expectEqual(t, len(must(client.Discover(ctx, "drain", nil)).Instances()), 0)
+		discover(t, client, "drain", 0)
 	})
 
 	t.Run("Serve aborts a request that outlasts the shutdown", func(t *testing.T) {
@@ -85,8 +85,10 @@ func TestRegistration(t *testing.T) {
 		view := discover(t, client, "replaced", 1)
 		expectEqual(t, view.Instances()[0].Port, second.Instance().Port)
 		second.Close()
-		awaitState(t, view, rollcall.StateUp)
-		expectEqual(t, view.Instances()[0].Port, first.Instance().Port)
+		eventually(t, func() bool {
+			list := view.Instances()
+			return len(list) == 1 && list[0].Port == first.Instance().Port && list[0].State == rollcall.StateUp
+		})
 	})
 
 	t.Run("a rejected check leaves the instance registered", func(t *testing.T) {

@@ -44,7 +44,7 @@ func Start(t testing.TB) *Cluster {
 
 // start runs `rollcall dev` on ports below the ephemeral range. The endpoint is empty if it exits.
 func start(t testing.TB, command string) (endpoint, output string) {
-	port := strconv.Itoa(20_000 + 10*rand.N(300))
+	port := strconv.Itoa(30_100 + 10*rand.N(250))
 	// A test that panics or times out runs no cleanup, so the process also ends by itself.
 	lifetime := time.Hour
 	if t, ok := t.(*testing.T); ok {

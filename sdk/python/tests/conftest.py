@@ -3,12 +3,15 @@ import os
 from pathlib import Path
 
 import pytest
+from support import PATIENT_LIMITS
 
 import rollcall
+from rollcall._core import limits
 from rollcall.testing import Cluster
 
 os.environ.setdefault("ROLLCALL_BIN", str(Path(__file__).parents[3] / "dist/command/main.js"))
 
+vars(limits).update(PATIENT_LIMITS)
 numbers = itertools.count()
 
 

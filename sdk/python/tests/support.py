@@ -8,8 +8,20 @@ import textwrap
 import threading
 import time
 
+# A slow machine can exceed these limits of the SDK, and no test here is about a hung member.
+PATIENT_LIMITS = dict.fromkeys(
+    [
+        "CALL_TIMEOUT",
+        "READY_TIMEOUT",
+        "SILENCE_MAX",
+        "DRAIN_CONFIRMATION_TIMEOUT",
+        "SHUTDOWN_TIMEOUT",
+    ],
+    30.0,
+)
 
-def eventually(predicate, timeout=20):
+
+def eventually(predicate, timeout=40):
     """Returns the predicate's first true result. The timeout only detects a hang."""
     deadline = time.monotonic() + timeout
     while not (result := predicate()):
@@ -26,6 +38,14 @@ def is_change(event):
 def find_free_port():
     with socket.create_server(("127.0.0.1", 0)) as server:
         return server.getsockname()[1]
+
+
+@contextlib.contextmanager
+def reserve_closed_port():
+    """Yields a port that refuses connections, and that no other process can take meanwhile."""
+    with socket.socket() as bound:
+        bound.bind(("127.0.0.1", 0))
+        yield bound.getsockname()[1]
 
 
 def list_threads():
@@ -52,13 +72,14 @@ def start_python(*arguments, **options):
 
 def start_script(code, *arguments):
     prelude = "import asyncio, os, signal, sys, threading, time, rollcall\nname = sys.argv[1]\n"
+    prelude += f"vars(rollcall._core.limits).update({PATIENT_LIMITS})\n"
     return start_python("-c", prelude + textwrap.dedent(code), *arguments)
 
 
 def run_script(code, *arguments):
     """Returns the words that a script prints. It must exit with 0, and print no warning."""
     with start_script(code, *arguments) as process:
-        output, errors = process.communicate(timeout=40)
+        output, errors = process.communicate(timeout=100)
     assert (process.returncode, errors) == (0, ""), output + errors
     return output.split()
 

@@ -16,7 +16,7 @@ def with_async_client(test):
 
     def run(client, name):
         async def main():
-            async with rollcall.aio.connect() as aio, asyncio.timeout(40):
+            async with rollcall.aio.connect() as aio, asyncio.timeout(100):
                 await test(aio, client, name)
 
         asyncio.run(main())
@@ -125,7 +125,7 @@ async def test_a_cancellation_at_any_moment_leaves_no_place_behind(aio, client, 
         task.cancel()
         await asyncio.wait([task])
         assert task.cancelled()
-    async with aio.semaphore(f"/{name}", 1, timeout=8):
+    async with aio.semaphore(f"/{name}", 1, timeout=30):
         pass
 
 

@@ -6,7 +6,7 @@ import os
 import threading
 
 import pytest
-from support import eventually, find_free_port, is_change, list_threads
+from support import eventually, is_change, list_threads, reserve_closed_port
 
 import rollcall
 from rollcall._core import engine, lease, limits, subscription
@@ -78,7 +78,10 @@ def test_calls_after_close_fail_and_a_waiter_wakes_up(client, name):
 
 # python-etcd3 88: a watch without a server never returns.
 def test_without_a_member_calls_time_out_and_were_not_applied():
-    with rollcall.connect(f"127.0.0.1:{find_free_port()}", timeout=0.1) as client:
+    with (
+        reserve_closed_port() as port,
+        rollcall.connect(f"127.0.0.1:{port}", timeout=0.1) as client,
+    ):
         for call in (
             lambda: client.put("/a", "1"),
             lambda: client.register("web", port=1),
@@ -130,17 +133,21 @@ def test_work_that_raises_is_logged_and_runs_again_with_its_token(client, name, 
 
 
 def test_a_check_that_blocks_is_critical_and_delays_nothing_else(client, name):
-    calls, unblock = [], threading.Event()
+    blocked_calls, block, unblock = [], threading.Event(), threading.Event()
 
     def check():
-        calls.append(1)
-        return len(calls) == 1 or unblock.wait()
+        if block.is_set():
+            blocked_calls.append(1)
+            unblock.wait()
 
     options = {"checks": {"slow": check}, "check_interval": 0.02, "check_timeout": 0.05}
     registration = client.register(name, port=1, **options)
+    eventually(lambda: registration.instance.state == "UP")
+    block.set()
+    eventually(lambda: blocked_calls)
     eventually(lambda: {"check_timeout", "no_response"} & set(registration.instance.reasons))
     client.put(f"/{name}", "works")
-    assert len(calls) == 2
+    assert len(blocked_calls) == 1
     unblock.set()
     eventually(lambda: not registration.instance.reasons)
 

@@ -1,5 +1,6 @@
 """Forks, signals and the exit of the interpreter. Comments name the reports of other clients."""
 
+import contextlib
 import signal
 import subprocess
 import sys
@@ -8,8 +9,13 @@ import pytest
 from support import eventually, run_script, start_script
 
 
-def list_states(client, name):
-    return [instance.state for instance in client.discover(name).instances()]
+@contextlib.contextmanager
+def expect_deregistration(client, name):
+    """Checks that an instance of the block leaves by itself, and not after a timeout."""
+    with client.watch_instances(name) as watch:
+        next(watch)
+        yield
+        assert next(event for event in watch if event.type == "leave").reason == "closed"
 
 
 # kazoo 554, grpc 13464: a client that was used before a fork hangs in the child.
@@ -83,8 +89,8 @@ def test_the_exit_closes_an_open_client_silently(client, name):
         group.share(["a"], lambda _, held: (started.set(), held.lost.wait()))
         started.wait()
     """
-    run_script(script, name)
-    assert list_states(client, name) == []
+    with expect_deregistration(client, name):
+        run_script(script, name)
     assert [node for node in client.list(f"/{name}", recursive=True) if node.ephemeral] == []
 
 
@@ -92,6 +98,7 @@ def test_the_exit_closes_an_open_client_silently(client, name):
 @pytest.mark.slow
 def test_work_that_never_returns_delays_the_exit_and_keeps_its_key(client, name):
     script = """
+        rollcall._core.limits.SHUTDOWN_TIMEOUT = 1
         started = threading.Event()
         group = rollcall.connect().group(f"/{name}")
         group.share(["a"], lambda *_: (started.set(), time.sleep(999)))
@@ -136,21 +143,21 @@ def test_sigterm_takes_effect_after_the_drain_even_if_it_is_sent_twice(
         {setup}
         with rollcall.connect() as client:
             client.register(name, port=1)
+            # The drain cannot end between the two signals while the client's loop waits.
+            gate = threading.Event()
+            client._core.get_engine().runtime.post(gate.wait)
             try:
-                print("registered")
+                signal.raise_signal(signal.SIGTERM)
+                signal.raise_signal(signal.SIGTERM)
+                gate.set()
                 time.sleep(999)
             finally:
+                gate.set()
                 print(client.discover(name).instances()[0].state)
     """
-    with start_script(script, name) as process:
-        process.stdout.readline()
-        process.terminate()
-        process.terminate()
-        assert (process.communicate(timeout=20), process.returncode) == (
-            ("DRAINING\n", ""),
-            exit_code,
-        )
-    assert list_states(client, name) == []
+    with expect_deregistration(client, name), start_script(script, name) as process:
+        assert process.communicate(timeout=100) == ("DRAINING\n", "")
+        assert process.returncode == exit_code
 
 
 def test_closing_the_last_registration_restores_the_signal_handlers(client, name):

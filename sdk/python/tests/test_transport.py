@@ -7,7 +7,7 @@ import threading
 
 import httpx
 import pytest
-from support import eventually, find_free_port, serve
+from support import eventually, reserve_closed_port, serve
 
 import rollcall
 from rollcall._core.balancer import Balancer
@@ -23,7 +23,7 @@ def start(client, name):
 
         def start(*functions, **options):
             for respond in functions:
-                port = stack.enter_context(serve(respond)) if respond else find_free_port()
+                port = stack.enter_context(serve(respond) if respond else reserve_closed_port())
                 client.register(name, port=port, **options)
             transport = client.discover(name).ready(len(functions)).transport()
             http = httpx.Client(transport=transport, base_url=f"http://{name}.rollcall")
@@ -93,7 +93,13 @@ def test_the_connection_to_an_instance_that_has_left_is_closed(client, name, sta
         http = start()
         eventually(lambda: http.get("/"))
     start(echo)
-    eventually(lambda: http.get("/") and connections[0].fileno() == -1)
+
+    def is_closed():
+        # The view of `http` can still be empty.
+        with contextlib.suppress(httpx.ConnectError):
+            return http.get("/") and connections[0].fileno() == -1
+
+    eventually(is_closed)
 
 
 def test_threads_share_a_transport(start):

@@ -2,12 +2,13 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { beforeAll, expect, type TestContext, test } from 'vitest';
+import { beforeAll, describe, expect, type TestContext, test } from 'vitest';
 import { getDisplayState } from '../../../src/common/model/instance.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/common/model/limits.js';
 import { connect } from '../../support/client/connect.js';
 import { ProcessCluster } from '../../support/clusters/processes.js';
 import { freePorts } from '../../support/network/ports.js';
+import { useCpuLock } from '../../support/sdks/cpu-lock.js';
 import { findOverlaps, listRunningKeys } from '../../support/sdks/key-history.js';
 import { buildSdks } from '../../support/sdks/languages.js';
 import { eventually, type Fields, forEach, startPrograms } from '../../support/sdks/program.js';
@@ -62,50 +63,59 @@ async function checkOutcomes({ program, language }: Workload, done: AbortSignal)
   expect(outcomes.at(-1)).toBeUndefined();
 }
 
-test.concurrent.for([
-  ['a killed leader', 'leader', 'SIGKILL'],
-  ['a leader that shuts down', 'leader', 'SIGTERM'],
-  ['a hung member', 'follower', 'SIGSTOP'],
-] as const)('%s costs no registration, lock, key or event', async ([, role, signal], context) => {
-  const { cluster, client, member, workloads } = await setUp(context, 3, role);
-  const done = new AbortController();
-  const writes = forEach(workloads, (workload) => checkOutcomes(workload, done.signal));
-  writes.catch(() => {});
-  await sleep(300);
-  cluster.signal(member.name, signal);
-  const expired = sleep(EXPIRY_MS);
-  const texts = Array.from({ length: 10 }, (_, i) => `${i}`);
-  await forEach(workloads, async (workload) => {
-    const { program, path, watch, view, service } = workload;
-    const read = program.call('get', { path, timeoutMs: 20_000 });
-    for (const text of texts) await client.set(path, text);
-    await client.register(service, 1, { id: 'late', state: 'DOWN', static: true });
-    expect((await read).node).toMatchObject({ path });
-    await untilCurrent(workload, '9');
-    await eventually(async () => {
-      expect(watch.filter('changed').map(({ node }) => node.data)).toEqual(texts);
-      expect((await view.call('instances')).instances).toHaveLength(2);
+describe('one faulty member of three', () => {
+  useCpuLock('exclusive');
+
+  test.concurrent.for([
+    ['a killed leader', 'leader', 'SIGKILL'],
+    ['a leader that shuts down', 'leader', 'SIGTERM'],
+    ['a hung member', 'follower', 'SIGSTOP'],
+  ] as const)('%s costs no registration, lock, key or event', async ([, role, signal], context) => {
+    const { cluster, client, member, workloads } = await setUp(context, 3, role);
+    // The set-ups of the other cases must not slow this failover down.
+    await inTurn(async () => {});
+    const done = new AbortController();
+    const writes = forEach(workloads, (workload) => checkOutcomes(workload, done.signal));
+    writes.catch(() => {});
+    await sleep(300);
+    cluster.signal(member.name, signal);
+    const expired = sleep(EXPIRY_MS);
+    const texts = Array.from({ length: 10 }, (_, i) => `${i}`);
+    await forEach(workloads, async (workload) => {
+      const { program, path, watch, view, service } = workload;
+      const read = program.call('get', { path, timeoutMs: 20_000 });
+      for (const text of texts) await client.set(path, text);
+      await client.register(service, 1, { id: 'late', state: 'DOWN', static: true });
+      expect((await read).node).toMatchObject({ path });
+      await untilCurrent(workload, '9');
+      await eventually(async () => {
+        expect(watch.filter('changed').map(({ node }) => node.data)).toEqual(texts);
+        expect((await view.call('instances')).instances).toHaveLength(2);
+      });
+      await view.call('call', { count: 3 });
     });
-    await view.call('call', { count: 3 });
-  });
-  await expired.finally(() => done.abort());
-  await writes;
-  // A member that resumes must not undo what has moved away from it.
-  cluster.signal(member.name, 'SIGCONT');
-  await sleep(signal === 'SIGSTOP' ? 4_000 : 0);
-  await forEach(workloads, async (workload) => {
-    const { service, registration, program } = workload;
-    expectNothingLost(workload);
-    const { instances } = await client.instances(service);
-    expect(instances).toMatchObject([{ id: registration.result.id, state: 'UP' }, { id: 'late' }]);
-    expect(instances[0]!.suspect).toBeFalsy();
-    await eventually(async () =>
-      expect((await client.traffic(service)).instances).toMatchObject([{ requests: 3 }]),
-    );
-    await program.end();
-    const { nodes } = await client.list(`/${service}`, { recursive: true });
-    expect(nodes.filter(({ stat }) => stat.kind === 'ephemeral')).toEqual([]);
-    expect((await client.instances(service)).instances).toMatchObject([{ id: 'late' }]);
+    await expired.finally(() => done.abort());
+    await writes;
+    // A member that resumes must not undo what has moved away from it.
+    cluster.signal(member.name, 'SIGCONT');
+    await sleep(signal === 'SIGSTOP' ? 4_000 : 0);
+    await forEach(workloads, async (workload) => {
+      const { service, registration, program } = workload;
+      expectNothingLost(workload);
+      const { instances } = await client.instances(service);
+      expect(instances).toMatchObject([
+        { id: registration.result.id, state: 'UP' },
+        { id: 'late' },
+      ]);
+      expect(instances[0]!.suspect).toBeFalsy();
+      await eventually(async () =>
+        expect((await client.traffic(service)).instances).toMatchObject([{ requests: 3 }]),
+      );
+      await program.end();
+      const { nodes } = await client.list(`/${service}`, { recursive: true });
+      expect(nodes.filter(({ stat }) => stat.kind === 'ephemeral')).toEqual([]);
+      expect((await client.instances(service)).instances).toMatchObject([{ id: 'late' }]);
+    });
   });
 });
 

@@ -9,6 +9,7 @@ import { root } from '../../../scripts/staleness.mjs';
 import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';
 import { findBlock } from '../../support/docs/blocks.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { useCpuLock } from '../../support/sdks/cpu-lock.js';
 import { describeMissingTools } from '../../support/sdks/languages.js';
 import {
   COMPILE_TIMEOUT_MS,
@@ -37,6 +38,8 @@ var (
   consume func(context.Context, string, uint64) error
 )
 `;
+
+useCpuLock('shared');
 
 /** Creates a repository with the SDK, and an empty module beside it. */
 async function createProject() {

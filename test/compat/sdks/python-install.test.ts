@@ -11,6 +11,7 @@ import { MAIN, ProcessCluster } from '../../support/clusters/processes.js';
 import { findBlock } from '../../support/docs/blocks.js';
 import { freePorts } from '../../support/network/ports.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { useCpuLock } from '../../support/sdks/cpu-lock.js';
 import { describeMissingTools } from '../../support/sdks/languages.js';
 import { eventually } from '../../support/sdks/program.js';
 import {
@@ -22,6 +23,8 @@ import {
 
 const README = 'sdk/python/README.md';
 const PROGRAMS = readCodeBlocks(README).filter(({ language }) => language === 'python');
+
+useCpuLock('shared');
 
 /** Creates a repository with the SDK, and beside it a project with the README's programs. */
 async function createProject(endpoints: readonly string[]) {

@@ -5,8 +5,11 @@ import { expect, test } from 'vitest';
 import { root } from '../../../scripts/staleness.mjs';
 import { MAIN } from '../../support/clusters/processes.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { useCpuLock } from '../../support/sdks/cpu-lock.js';
 import { describeMissingTools } from '../../support/sdks/languages.js';
 import { COMPILE_TIMEOUT_MS } from '../../support/system/languages.js';
+
+useCpuLock('shared');
 
 test('the slow tests of sdk/python pass', { timeout: COMPILE_TIMEOUT_MS }, async (context) => {
   skipIfMissing(context, describeMissingTools('python'));

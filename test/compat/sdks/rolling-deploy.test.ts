@@ -21,12 +21,14 @@ import { ProcessCluster } from '../../support/clusters/processes.js';
 import { freePorts } from '../../support/network/ports.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
+import { useCpuLock } from '../../support/sdks/cpu-lock.js';
 import { buildSdks, describeMissingTools, LANGUAGES } from '../../support/sdks/languages.js';
 import { eventually } from '../../support/sdks/program.js';
 import { COMPILE_TIMEOUT_MS } from '../../support/system/languages.js';
 
 const PROGRAMS = join(root, 'test/support/programs/rolling-deploy');
 const GO_PROGRAM = join(root, '.builds/sdks/go-stock');
+const PYTHON_CACHE = { PYTHONPYCACHEPREFIX: join(root, '.builds/sdks/pycache') };
 const WORKERS = 3;
 const METHODS = ['GET', 'POST'];
 /** Between them, the routes have every service call both others. */
@@ -56,12 +58,20 @@ const skipReason =
     ? describeMissingTools('python', 'go')
     : 'requires python and go in ROLLCALL_TEST_LANGUAGES';
 
+useCpuLock('shared');
+
 beforeAll(async () => {
   if (skipReason !== undefined) return;
   await buildSdks();
   // In the SDK's directory, the program builds with the SDK's own go.mod.
   const args = ['build', '-race', '-o', GO_PROGRAM, join(PROGRAMS, 'stock.go')];
   await promisify(execFile)('go', args, { cwd: join(root, 'sdk/go') });
+  // Each worker would otherwise compile FastAPI and the standard library, all at the same time.
+  const imports = ['-c', 'import orders, gunicorn.app.wsgiapp, uvicorn_worker'];
+  await promisify(execFile)(join(root, 'sdk/python/.venv/bin/python'), imports, {
+    cwd: PROGRAMS,
+    env: { ...PYTHON_CACHE, PORT: '1', ROLLCALL_ENDPOINTS: 'unused.invalid:1' },
+  });
 }, COMPILE_TIMEOUT_MS);
 
 class Server {
@@ -83,7 +93,7 @@ class Server {
       HOME: dir,
       PORT: `${port}`,
       ROLLCALL_ENDPOINTS: endpoints.join(),
-      PYTHONPYCACHEPREFIX: join(root, '.builds/sdks/pycache'),
+      ...PYTHON_CACHE,
     };
     const [file, ...args] = COMMANDS[service](port);
     this.#child = spawn(file!, args, { cwd: dir, env });
@@ -178,10 +188,10 @@ async function setUp(context: TestContext) {
     });
     return server;
   };
-  const first = await Promise.all([...SERVICES, ...SERVICES].map((service) => start(service)));
+  for (const service of [...SERVICES, ...SERVICES]) await start(service);
   const load = startLoad(createFetch(views.get('gateway')!));
   context.onTestFinished(async () => void (await load.stop()));
-  await Promise.all(first.map((server) => server.untilCalled()));
+  await Promise.all(servers.map((server) => server.untilCalled()));
   expect(load.failures, 'before any deploy').toEqual([]);
 
   /** One successor starts on a new port before its server stops, and one afterwards on the same. */

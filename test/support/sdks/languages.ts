@@ -11,7 +11,7 @@ import { hasCommand } from '../system/languages.js';
 
 export type Language = 'node' | 'python' | 'go';
 
-const BUILD_DIR = join(root, '.builds', 'sdks');
+export const BUILD_DIR = join(root, '.builds', 'sdks');
 const GO_PROGRAM = join(BUILD_DIR, 'go-conformance');
 
 interface Toolchain {

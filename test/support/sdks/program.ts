@@ -15,7 +15,13 @@ export interface ProgramOptions {
   readonly env?: NodeJS.ProcessEnv;
   /** A wrapper command, such as `ip netns exec NAME`. */
   readonly prefix?: readonly string[];
+  /** Replaces the SDK's default timeout, which a slow machine can exceed. */
+  readonly timeoutMs?: number;
 }
+
+/** The requests that have a default timeout. */
+const TIMED_OPS =
+  /^(register|setReady|reportCheck|discover|get|put|create|delete|list|value|ephemeral|leader)$/;
 
 /** Repeats assertions until they pass. Unlike `expect.poll`, it works in concurrent tests. */
 export const eventually = <T>(check: () => T | Promise<T>, timeout = WAIT_TIMEOUT_MS) =>
@@ -55,12 +61,14 @@ export class SdkProgram {
   readonly #started = Promise.withResolvers<void>();
   readonly #pending = new Map<number, PromiseWithResolvers<Fields>>();
   readonly #handles = new Map<number, Handle>();
+  readonly #timeoutMs;
   #lastId = 0;
 
   private constructor(
     readonly language: Language,
-    { endpoints, env, prefix = [] }: ProgramOptions,
+    { endpoints, env, prefix = [], timeoutMs }: ProgramOptions,
   ) {
+    this.#timeoutMs = timeoutMs;
     const [file, ...args] = [...prefix, ...getProgramCommand(language)];
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('ROLLCALL_'));
     const variables = { ROLLCALL_ENDPOINTS: endpoints.join(), GORACE: 'atexit_sleep_ms=0', ...env };
@@ -97,7 +105,8 @@ export class SdkProgram {
     const limitMs = 2 * WAIT_TIMEOUT_MS + (args.timeoutMs ?? 0);
     const timer = setTimeout(() => pending.reject(new Error(`${op} has no response`)), limitMs);
     this.#pending.set(id, pending);
-    this.#child.stdin.write(`${JSON.stringify({ id, op, ...args })}\n`);
+    const timeoutMs = TIMED_OPS.test(op) ? this.#timeoutMs : undefined;
+    this.#child.stdin.write(`${JSON.stringify({ id, op, timeoutMs, ...args })}\n`);
     return pending.promise.finally(() => clearTimeout(timer));
   }
 

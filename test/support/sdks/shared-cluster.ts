@@ -6,6 +6,7 @@ import { afterAll, beforeAll, type TestContext, test } from 'vitest';
 import type { InternalClient } from '../../../src/client/api/internal.js';
 import { connect } from '../client/connect.js';
 import { ProcessCluster } from '../clusters/processes.js';
+import { WAIT_TIMEOUT_MS } from '../runner/timeouts.js';
 import { COMPILE_TIMEOUT_MS } from '../system/languages.js';
 import { buildSdks, LANGUAGES, type Language } from './languages.js';
 import { SdkProgram } from './program.js';
@@ -38,7 +39,10 @@ export function useSharedCluster() {
   return (title: string, run: (scenario: Scenario) => Promise<void>, except?: Language) => {
     for (const language of LANGUAGES.filter((it) => it !== except))
       test.concurrent(`${language}: ${title}`, async (context) => {
-        const program = await SdkProgram.start(context, language, cluster);
+        const program = await SdkProgram.start(context, language, {
+          endpoints: cluster.endpoints,
+          timeoutMs: WAIT_TIMEOUT_MS,
+        });
         const service = `${language}-${count++}`;
         await run({ program, client, service, path: `/tests/${service}`, context });
         await program.end();

@@ -26,6 +26,18 @@ class Cluster:
     def __init__(self) -> None:
         self._command = find_command()
         self._directory = tempfile.TemporaryDirectory(prefix="rollcall-")
+        self._process: subprocess.Popen[bytes] | None = None
+        try:
+            # Another process can take a port before the member listens on it.
+            with contextlib.suppress(RuntimeError):
+                return self._start_on_free_ports()
+            self.stop()
+            self._start_on_free_ports()
+        except BaseException:
+            self.close()
+            raise
+
+    def _start_on_free_ports(self) -> None:
         with contextlib.ExitStack() as stack:
             sockets = [
                 stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)
@@ -34,12 +46,7 @@ class Cluster:
         self.endpoints = f"127.0.0.1:{self._ports[0]}"
         """The value for `connect` or ROLLCALL_ENDPOINTS."""
         self.http_url = f"http://127.0.0.1:{self._ports[2]}"
-        self._process: subprocess.Popen[bytes] | None = None
-        try:
-            self.start()
-        except BaseException:
-            self.close()
-            raise
+        self.start()
 
     def start(self) -> None:
         """Starts the member again after `stop`, with its data, and waits until it serves."""
@@ -50,7 +57,7 @@ class Cluster:
         arguments = [
             "serve",
             "--name=r1",
-            f"--data-dir={Path(self._directory.name, 'data')}",
+            f"--data-dir={Path(self._directory.name, f'data-{peer_port}')}",
             f"--initial-members=r1=127.0.0.1:{peer_port}",
             f"--client-port={client_port}",
             f"--http-port={http_port}",
@@ -69,7 +76,7 @@ class Cluster:
         while self._process.poll() is None and time.monotonic() < deadline:
             client = connect(self.endpoints, token="", ca="", cert="", key="", namespace="")
             with client, contextlib.suppress(RollcallError):
-                client.get("/", timeout=0.3)
+                client.get("/", timeout=1)
                 return
         raise RuntimeError(f"the member did not start; its log is:\n{log.read_text()}")
 

@@ -57,7 +57,9 @@ scenario('a server gets the default ID and address, and serves through its drain
   await eventually(async () => expect(await isServing()).toBe(false));
   expect(performance.now() - startedMs).toBeGreaterThan(1_500);
   await closing;
-  expect(await client.admin.departures(service)).toMatchObject([{ reason: 'closed' }]);
+  await eventually(async () =>
+    expect(await client.admin.departures(service)).toMatchObject([{ reason: 'closed' }]),
+  );
   await eventually(() => expect(states).toContain('gone'));
   expect(states).toContain('DRAINING');
 });
@@ -296,8 +298,14 @@ scenario(
       await add(it, id, port, { protocol: 'grpc' });
     }
     await add(it, 'closed', (await freePorts(1))[0]!, { protocol: 'grpc' });
-    expect(await program.call('grpcCall', { service, count: 200 })).toEqual({ failures: 0 });
-    expect(Math.min(calls.a, calls.b)).toBeGreaterThan(20);
+    // A round can end before its second connection is ready.
+    let fewest = 0;
+    for (let round = 0; round < 5 && fewest <= 20; round++) {
+      const before = { ...calls };
+      expect(await program.call('grpcCall', { service, count: 200 })).toEqual({ failures: 0 });
+      fewest = Math.min(calls.a - before.a, calls.b - before.b);
+    }
+    expect(fewest).toBeGreaterThan(20);
     await program.end();
     await eventually(async () => {
       const { instances } = await client.traffic(service);

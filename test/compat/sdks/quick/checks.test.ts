@@ -7,6 +7,7 @@ import { beforeAll, describe, expect, type TestContext, test } from 'vitest';
 import { root } from '../../../../scripts/staleness.mjs';
 import { MAIN } from '../../../support/clusters/processes.js';
 import { skipIfMissing } from '../../../support/runner/skip-if-missing.js';
+import { useCpuLock } from '../../../support/sdks/cpu-lock.js';
 import {
   buildSdks,
   describeMissingTools,
@@ -26,6 +27,8 @@ const SDKS = {
   },
   go: { checks: ['./check.sh'], generator: './generate.sh', generated: 'rollcallv1' },
 };
+
+useCpuLock('shared');
 
 beforeAll(buildSdks, COMPILE_TIMEOUT_MS);
 

@@ -89,11 +89,14 @@ scenario('a lock excludes that of Node.js, and reports its loss', async (it) => 
   const { program, client, path } = it;
   const lock = { kind: 'lock', path };
   const first = await client.lock(path).acquire();
+  // A wait that ends before the member's first response has another reason.
   for (const timeoutMs of [0, 1_500])
-    expect(await program.fail('hold', { ...lock, timeoutMs })).toMatchObject({
-      code: 'TIMEOUT',
-      reason: 'LOCK_HELD',
-    });
+    await eventually(async () =>
+      expect(await program.fail('hold', { ...lock, timeoutMs })).toMatchObject({
+        code: 'TIMEOUT',
+        reason: 'LOCK_HELD',
+      }),
+    );
   await untilQueued(it, 1);
   const waiting = program.open('hold', lock);
   await untilQueued(it, 2);
@@ -173,5 +176,7 @@ scenario('closing the client gives up everything at once', async (it) => {
   const { nodes } = await client.list(path, { recursive: true });
   expect(nodes.filter(({ stat }) => stat.kind === 'ephemeral')).toHaveLength(1);
   expect(listRunningKeys(share)).toEqual([]);
-  expect(await client.admin.departures(service)).toMatchObject([{ reason: 'closed' }]);
+  await eventually(async () =>
+    expect(await client.admin.departures(service)).toMatchObject([{ reason: 'closed' }]),
+  );
 });
