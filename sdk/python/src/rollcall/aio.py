@@ -359,11 +359,7 @@ class Lock:
                 raise error
 
 
-class Election:
-    def __init__(self, core: Core, path: str) -> None:
-        self._core = core
-        self._path = path
-
+class Election(handles.QueueBase):
     def campaign(self, value: str | bytes = b"", *, timeout: float | None = None) -> Lock:
         request = handles.create_hold_request(pb.HOLD_KIND_ELECTION, self._path, value)
         return Lock(self._core, request, timeout)
@@ -373,11 +369,7 @@ class Election:
         return nodes[0] if nodes else None
 
 
-class Group:
-    def __init__(self, core: Core, path: str) -> None:
-        self._core = core
-        self._path = path
-
+class Group(handles.QueueBase):
     def share(
         self,
         keys: Iterable[str],

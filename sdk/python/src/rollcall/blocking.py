@@ -340,12 +340,8 @@ class Lock:
             return Held(hold, hold.runtime.run(hold.acquire(self._timeout)))
 
 
-class Election:
+class Election(handles.QueueBase):
     """A queue of candidates, of which the oldest leads."""
-
-    def __init__(self, core: Core, path: str) -> None:
-        self._core = core
-        self._path = path
 
     def campaign(self, value: str | bytes = b"", *, timeout: float | None = None) -> Lock:
         """Returns the lock whose holder leads. Others see `value`, such as an address."""
@@ -358,12 +354,8 @@ class Election:
         return nodes[0] if nodes else None
 
 
-class Group:
+class Group(handles.QueueBase):
     """Processes that share keys, so that each key has at most one owner."""
-
-    def __init__(self, core: Core, path: str) -> None:
-        self._core = core
-        self._path = path
 
     def share(
         self,

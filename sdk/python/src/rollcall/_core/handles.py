@@ -130,6 +130,14 @@ class LostBase:
     __bool__ = is_set
 
 
+class QueueBase:
+    """The path of an election or a group."""
+
+    def __init__(self, core: Core, path: str) -> None:
+        self._core = core
+        self._path = path
+
+
 def create_hold_request(
     kind: coordination_pb2.HoldKind,
     path: str,

@@ -12,12 +12,7 @@ from typing import Any, ClassVar
 
 from google.protobuf.message import Message
 
-from ..errors import (
-    ClosedError,
-    InvalidArgumentError,
-    LockHeldError,
-    RollcallError,
-)
+from ..errors import ClosedError, InvalidArgumentError, LockHeldError, RollcallError
 from ..v1 import coordination_pb2 as pb
 from . import limits
 from .config import logger

@@ -66,6 +66,9 @@ class Channel:
             self._data.control = self
         return self._data or self
 
+    def create_left_error(self) -> RollcallError:
+        return UnavailableError(f"the client has left {self.endpoint}", retryable=True)
+
     def may_be_congested(self) -> bool:
         """Returns whether another call or stream may be delaying the messages of a data channel."""
         is_busy = self._reads or self._writes or any(it.time_left > 0 for it in self.streams)
@@ -75,7 +78,7 @@ class Channel:
         self, method: str, request: Message, response: type[R], timeout: float, *, is_write: bool
     ) -> R:
         if self.is_retired:
-            raise UnavailableError(f"the client has left {self.endpoint}", retryable=True)
+            raise self.create_left_error()
         stub: Any = self.grpc.unary_unary(f"/rollcall.v1.{method}")
         ended: asyncio.Future[None] = self.runtime.loop.create_future()
         call = stub.future(request.SerializeToString(), timeout, self.config.read_metadata())
@@ -149,7 +152,7 @@ class Stream:
         is_duplex: bool = False,
     ) -> None:
         if channel.is_retired:
-            raise UnavailableError(f"the client has left {channel.endpoint}", retryable=True)
+            raise channel.create_left_error()
         self._channel = channel
         self._runtime = channel.runtime
         self._response = response
@@ -193,7 +196,7 @@ class Stream:
         if self._runtime.is_inherited:
             return
         self._channel.streams.discard(self)
-        self._end(UnavailableError(f"the client has left {self._channel.endpoint}", retryable=True))
+        self._end(self._channel.create_left_error())
         if self._call is not None:
             self._call.cancel()
         self._requests.put(None)
@@ -226,9 +229,7 @@ class Stream:
         except grpc.RpcError:
             error = _to_error(self._call, self._channel.endpoint, is_write=False)
         except ValueError:
-            error = UnavailableError(
-                f"the client has left {self._channel.endpoint}", retryable=True
-            )
+            error = self._channel.create_left_error()
         self._runtime.post(lambda: self._end(error))
         self._runtime.post(lambda: self._runtime.helper_threads.discard(thread))
 

@@ -164,19 +164,29 @@ class Flag:
             listener()
 
     async def wait_async(self, timeout: float | None = None) -> bool:
-        loop = asyncio.get_running_loop()
-        future: asyncio.Future[None] = loop.create_future()
-
-        def wake() -> None:
-            call_soon(loop, lambda: resolve(future))
-
-        self.listeners.add(wake)
-        try:
-            if not self.is_set():
-                await asyncio.wait([future], timeout=timeout)
-        finally:
-            self.listeners.discard(wake)
+        await wait_for_call(self.listeners, self.is_set, timeout)
         return self.is_set()
+
+
+async def wait_for_call(
+    listeners: set[Callable[[], object]], is_done: Callable[[], bool], timeout: float | None = None
+) -> None:
+    """Waits on any loop until another thread calls the listeners, unless it is done already."""
+    loop = asyncio.get_running_loop()
+    future: asyncio.Future[None] = loop.create_future()
+
+    def wake() -> None:
+        call_soon(loop, lambda: resolve(future))
+
+    listeners.add(wake)
+    try:
+        if not is_done():
+            async with asyncio.timeout(timeout):
+                await future
+    except TimeoutError:
+        pass
+    finally:
+        listeners.discard(wake)
 
 
 class Notifier:

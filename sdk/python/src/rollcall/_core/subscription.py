@@ -14,7 +14,7 @@ from . import limits
 from .config import logger
 from .engine import Engine, Quota, Resource
 from .rpc import Channel, Stream
-from .runtime import Backoff, call_soon, resolve
+from .runtime import Backoff, wait_for_call
 
 
 class ReopenError(Exception):
@@ -167,7 +167,7 @@ class Watch[E](Subscription):
         self._queue: queue.SimpleQueue[tuple[E | Freshness, int] | None] = queue.SimpleQueue()
         self._queued_bytes = 0
         self._taken_bytes = 0
-        self._wakers: set[Callable[[], None]] = set()
+        self._wakers: set[Callable[[], object]] = set()
 
     def take(self) -> E | Freshness | None:
         """Blocks until the next event. Returns None at the end."""
@@ -184,22 +184,8 @@ class Watch[E](Subscription):
 
     async def take_async(self) -> E | Freshness | None:
         while self._queue.empty() and not self.is_abandoned and not self.runtime.is_inherited:
-            await self._wait_for_event()
+            await wait_for_call(self._wakers, lambda: not self._queue.empty())
         return self.take()
-
-    async def _wait_for_event(self) -> None:
-        loop = asyncio.get_running_loop()
-        future: asyncio.Future[None] = loop.create_future()
-
-        def wake() -> None:
-            call_soon(loop, lambda: resolve(future))
-
-        self._wakers.add(wake)
-        try:
-            if self._queue.empty():
-                await future
-        finally:
-            self._wakers.discard(wake)
 
     def _emit(self, event: E | Freshness, size: int = 0) -> None:
         size += limits.EVENT_OVERHEAD_BYTES

@@ -27,7 +27,11 @@ def encode_data(data: str | bytes) -> bytes:
     return data.encode() if isinstance(data, str) else data
 
 
-def _parse_node(path: str, data: bytes, stat: pb.Stat) -> Node:
+def _parse_node(message: pb.Node) -> Node:
+    return _create_node(message.path, message.data, message.stat)
+
+
+def _create_node(path: str, data: bytes, stat: pb.Stat) -> Node:
     is_ephemeral = stat.kind == pb.NODE_KIND_EPHEMERAL
     return Node(path, data, stat.version, stat.create_revision, stat.modify_revision, is_ephemeral)
 
@@ -46,7 +50,7 @@ class Tree:
                 "Tree/Get", request, pb.GetResponse, self._deadline, is_write=False
             )
             if response.HasField("node"):
-                return _parse_node(response.node.path, response.node.data, response.node.stat)
+                return _parse_node(response.node)
         return None
 
     async def put(self, path: str, data: str | bytes, version: int | None) -> Node:
@@ -58,7 +62,7 @@ class Tree:
                 response = await self._call(
                     "Tree/Set", request, pb.SetResponse, self._deadline, is_write=True
                 )
-                return _parse_node(path, request.data, response.stat)
+                return _create_node(path, request.data, response.stat)
             except NoNodeError:
                 if version is not None:
                     raise
@@ -73,7 +77,7 @@ class Tree:
                 response = await self._call(
                     "Tree/Create", request, pb.CreateResponse, self._deadline, is_write=True
                 )
-                return _parse_node(response.path, request.data, response.stat)
+                return _create_node(response.path, request.data, response.stat)
             except RollcallError as error:
                 if error.code != "NO_PARENT":
                     raise
@@ -91,7 +95,7 @@ class Tree:
             page = await self._call(
                 "Tree/List", request, pb.ListResponse, self._deadline, is_write=False
             )
-            nodes.extend(_parse_node(it.path, it.data, it.stat) for it in page.nodes)
+            nodes.extend(map(_parse_node, page.nodes))
             if not page.next_after:
                 return tuple(nodes)
             request.after = page.next_after
@@ -145,7 +149,7 @@ class _NodeSubscription(Subscription):
         if self._nodes is None or chunk.restarted:
             self._nodes, self._events = {}, []
         for it in chunk.nodes:
-            self._nodes[it.node.path] = _parse_node(it.node.path, it.node.data, it.node.stat)
+            self._nodes[it.node.path] = _parse_node(it.node)
         if chunk.complete:
             self._publish(NodeSnapshot(tuple(self._nodes.values()), chunk.revision))
             self._nodes = None
@@ -159,10 +163,7 @@ class _NodeSubscription(Subscription):
         if any(it.type not in _EVENT_TYPES for it in events):
             self._restart()
         for number, it in enumerate(events, 1):
-            node, kind = (
-                _parse_node(it.node.path, it.node.data, it.node.stat),
-                _EVENT_TYPES[it.type],
-            )
+            node, kind = _parse_node(it.node), _EVENT_TYPES[it.type]
             if self._nodes is None:
                 self._publish(NodeChange(kind, node, chunk.revision, number < len(events)))
             elif kind == "deleted":
