@@ -228,9 +228,9 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "More than 5% of the calls to {{ $labels.service }} fail"
-          description: Callers have reported an error rate above 5% for five minutes.
+          description: For five minutes, callers have reported an error rate above 5%, or have avoided failing instances with that share of the calls.
           hurts_users: "Yes: requests are failing."
-          act_now: "Yes: callers eject a single failing instance, so the failure is more widespread."
+          act_now: "Yes: the failure is widespread, or a failing instance has not recovered."
           first_step: "Run `rollcall traffic {{ $labels.service }}` to see whether all instances fail or only some."
           runbook: docs/operations/runbook.md#rollcallservicehigherrorrate
 

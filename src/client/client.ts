@@ -453,6 +453,7 @@ export class RollcallClient extends TreeCalls implements InternalClient {
     checkServiceWatch('discover', service, options);
     const { filter, withProtocolData } = options;
     const watchOptions = { filter, withProtocolData, retryIfDenied: true };
+    const { connection } = this.#context;
     const discovery: api.Discovery = new ServiceDiscovery(
       {
         ...this.#context,
@@ -463,6 +464,10 @@ export class RollcallClient extends TreeCalls implements InternalClient {
         isLoading: () => this.isLoading(),
         calls: this.#callStats,
         activeRequests: this.#activeRequests,
+        penalties: {
+          isPenalized: (id) => connection.penalties.get(service)?.has(id) === true,
+          reportOverdue: (id) => connection.sendSignal({ service, id, kind: 'overdue' }),
+        },
         watch: (path, signal) => this.#watch(path, { ...watchOptions, scope: 'subtree', signal }),
         read: (name) =>
           this.#inspect(name, filter?.region ? { filter: { region: filter.region } } : {}),

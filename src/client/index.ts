@@ -95,6 +95,7 @@ export type {
 } from '../common/model/rollout.js';
 export type { HealthReason, HealthStatus, ServiceHealth } from '../common/model/service-health.js';
 export type { PolicyName, WriteStamp } from '../common/model/settings.js';
+export type { PenaltyCause } from '../common/model/shared-penalty.js';
 export type {
   Split,
   SplitSummary,

@@ -3805,8 +3805,10 @@ type SubscribeRequest struct {
 	HeartbeatIntervalMs uint32 `protobuf:"varint,5,opt,name=heartbeat_interval_ms,json=heartbeatIntervalMs,proto3" json:"heartbeat_interval_ms,omitempty"`
 	// If true, the stream has `split_routing` messages. It excludes `applies_splits`.
 	WithSplitRouting bool `protobuf:"varint,6,opt,name=with_split_routing,json=withSplitRouting,proto3" json:"with_split_routing,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// If true, the stream has `penalties` messages.
+	WithPenalties bool `protobuf:"varint,7,opt,name=with_penalties,json=withPenalties,proto3" json:"with_penalties,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubscribeRequest) Reset() {
@@ -3877,6 +3879,13 @@ func (x *SubscribeRequest) GetHeartbeatIntervalMs() uint32 {
 func (x *SubscribeRequest) GetWithSplitRouting() bool {
 	if x != nil {
 		return x.WithSplitRouting
+	}
+	return false
+}
+
+func (x *SubscribeRequest) GetWithPenalties() bool {
+	if x != nil {
+		return x.WithPenalties
 	}
 	return false
 }
@@ -3993,6 +4002,7 @@ type SubscribeResponse struct {
 	//	*SubscribeResponse_Live
 	//	*SubscribeResponse_Settings
 	//	*SubscribeResponse_SplitRouting
+	//	*SubscribeResponse_Penalties
 	Kind isSubscribeResponse_Kind `protobuf_oneof:"kind"`
 	// The release state. Set in every message that has `settings`.
 	Release *Release `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`
@@ -4105,6 +4115,15 @@ func (x *SubscribeResponse) GetSplitRouting() *SplitRouting {
 	return nil
 }
 
+func (x *SubscribeResponse) GetPenalties() *Penalties {
+	if x != nil {
+		if x, ok := x.Kind.(*SubscribeResponse_Penalties); ok {
+			return x.Penalties
+		}
+	}
+	return nil
+}
+
 func (x *SubscribeResponse) GetRelease() *Release {
 	if x != nil {
 		return x.Release
@@ -4161,6 +4180,11 @@ type SubscribeResponse_SplitRouting struct {
 	SplitRouting *SplitRouting `protobuf:"bytes,8,opt,name=split_routing,json=splitRouting,proto3,oneof"`
 }
 
+type SubscribeResponse_Penalties struct {
+	// Sent on request, whenever the list changes. Every stream starts with an empty list.
+	Penalties *Penalties `protobuf:"bytes,9,opt,name=penalties,proto3,oneof"`
+}
+
 func (*SubscribeResponse_Snapshot) isSubscribeResponse_Kind() {}
 
 func (*SubscribeResponse_Changes) isSubscribeResponse_Kind() {}
@@ -4174,6 +4198,8 @@ func (*SubscribeResponse_Live) isSubscribeResponse_Kind() {}
 func (*SubscribeResponse_Settings) isSubscribeResponse_Kind() {}
 
 func (*SubscribeResponse_SplitRouting) isSubscribeResponse_Kind() {}
+
+func (*SubscribeResponse_Penalties) isSubscribeResponse_Kind() {}
 
 type InstanceSnapshot struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -5297,7 +5323,9 @@ type InstanceExplanation struct {
 	// "receives traffic", "receives traffic, although ..." or "receives no traffic, because ...".
 	Explanation string `protobuf:"bytes,4,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	// The steps that together give it traffic, with commands in backticks. Empty if it has traffic.
-	Hints         []string `protobuf:"bytes,5,rep,name=hints,proto3" json:"hints,omitempty"`
+	Hints []string `protobuf:"bytes,5,rep,name=hints,proto3" json:"hints,omitempty"`
+	// The cause of the instance's shared penalty: failing or unresponsive. Empty if it has none.
+	Penalty       string `protobuf:"bytes,6,opt,name=penalty,proto3" json:"penalty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5365,6 +5393,13 @@ func (x *InstanceExplanation) GetHints() []string {
 		return x.Hints
 	}
 	return nil
+}
+
+func (x *InstanceExplanation) GetPenalty() string {
+	if x != nil {
+		return x.Penalty
+	}
+	return ""
 }
 
 type ExplainTrafficResponse struct {
@@ -5811,7 +5846,9 @@ type RegisterStreamRequest struct {
 	RouteAddress string `protobuf:"bytes,23,opt,name=route_address,json=routeAddress,proto3" json:"route_address,omitempty"`
 	// If true, cancelling the call leaves the instance registered for the session timeout. Set it when
 	// you reopen a stream: a member that is too slow for you may already have taken the instance over.
-	KeepOnCancel  bool `protobuf:"varint,24,opt,name=keep_on_cancel,json=keepOnCancel,proto3" json:"keep_on_cancel,omitempty"`
+	KeepOnCancel bool `protobuf:"varint,24,opt,name=keep_on_cancel,json=keepOnCancel,proto3" json:"keep_on_cancel,omitempty"`
+	// If true, the client calls AnswerPing for every `ping`.
+	AnswersPings  bool `protobuf:"varint,25,opt,name=answers_pings,json=answersPings,proto3" json:"answers_pings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6032,6 +6069,13 @@ func (x *RegisterStreamRequest) GetKeepOnCancel() bool {
 	return false
 }
 
+func (x *RegisterStreamRequest) GetAnswersPings() bool {
+	if x != nil {
+		return x.AnswersPings
+	}
+	return false
+}
+
 type isRegisterStreamRequest_WeightSet interface {
 	isRegisterStreamRequest_WeightSet()
 }
@@ -6059,6 +6103,10 @@ type RegisterStreamResponse struct {
 	State    InstanceState          `protobuf:"varint,2,opt,name=state,proto3,enum=rollcall.v1.InstanceState" json:"state,omitempty"`
 	Revision uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
 	Status   RegistrationStatus     `protobuf:"varint,4,opt,name=status,proto3,enum=rollcall.v1.RegistrationStatus" json:"status,omitempty"`
+	// If true, the message has nothing else. A call to the instance is overdue, and the instance has a
+	// shared penalty from 250 ms after this message until the client calls AnswerPing. The member
+	// repeats it every second meanwhile.
+	Ping bool `protobuf:"varint,5,opt,name=ping,proto3" json:"ping,omitempty"`
 	// If set, the message has nothing else.
 	Heartbeat *Heartbeat `protobuf:"bytes,14,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
 	// The cluster epoch in which the instance is registered. Set only in the first message that is
@@ -6124,6 +6172,13 @@ func (x *RegisterStreamResponse) GetStatus() RegistrationStatus {
 		return x.Status
 	}
 	return RegistrationStatus_REGISTRATION_STATUS_UNSPECIFIED
+}
+
+func (x *RegisterStreamResponse) GetPing() bool {
+	if x != nil {
+		return x.Ping
+	}
+	return false
 }
 
 func (x *RegisterStreamResponse) GetHeartbeat() *Heartbeat {
@@ -6457,6 +6512,150 @@ func (x *CloseRegistrationResponse) GetRevision() uint64 {
 	return 0
 }
 
+type AnswerPingRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// Instance ID, as returned by RegisterStream.
+	Id            string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnswerPingRequest) Reset() {
+	*x = AnswerPingRequest{}
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[74]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnswerPingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnswerPingRequest) ProtoMessage() {}
+
+func (x *AnswerPingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[74]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnswerPingRequest.ProtoReflect.Descriptor instead.
+func (*AnswerPingRequest) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{74}
+}
+
+func (x *AnswerPingRequest) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *AnswerPingRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type AnswerPingResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnswerPingResponse) Reset() {
+	*x = AnswerPingResponse{}
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnswerPingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnswerPingResponse) ProtoMessage() {}
+
+func (x *AnswerPingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnswerPingResponse.ProtoReflect.Descriptor instead.
+func (*AnswerPingResponse) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{75}
+}
+
+// The instances of a service that have a shared penalty. A caller counts it like the penalty for a
+// failed call of its own, unless its list is stale. It is no change of an instance.
+type Penalties struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// Instance IDs, which replace those of the previous message.
+	Ids           []string `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Penalties) Reset() {
+	*x = Penalties{}
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[76]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Penalties) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Penalties) ProtoMessage() {}
+
+func (x *Penalties) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[76]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Penalties.ProtoReflect.Descriptor instead.
+func (*Penalties) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{76}
+}
+
+func (x *Penalties) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *Penalties) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 type RegisterTtlRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
@@ -6495,7 +6694,7 @@ type RegisterTtlRequest struct {
 
 func (x *RegisterTtlRequest) Reset() {
 	*x = RegisterTtlRequest{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[74]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6507,7 +6706,7 @@ func (x *RegisterTtlRequest) String() string {
 func (*RegisterTtlRequest) ProtoMessage() {}
 
 func (x *RegisterTtlRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[74]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6520,7 +6719,7 @@ func (x *RegisterTtlRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterTtlRequest.ProtoReflect.Descriptor instead.
 func (*RegisterTtlRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{74}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RegisterTtlRequest) GetService() string {
@@ -6670,7 +6869,7 @@ type RegisterTtlResponse struct {
 
 func (x *RegisterTtlResponse) Reset() {
 	*x = RegisterTtlResponse{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[75]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6682,7 +6881,7 @@ func (x *RegisterTtlResponse) String() string {
 func (*RegisterTtlResponse) ProtoMessage() {}
 
 func (x *RegisterTtlResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[75]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6695,7 +6894,7 @@ func (x *RegisterTtlResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterTtlResponse.ProtoReflect.Descriptor instead.
 func (*RegisterTtlResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{75}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *RegisterTtlResponse) GetInstance() *Instance {
@@ -6740,7 +6939,7 @@ type DeregisterTtlRequest struct {
 
 func (x *DeregisterTtlRequest) Reset() {
 	*x = DeregisterTtlRequest{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[76]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6752,7 +6951,7 @@ func (x *DeregisterTtlRequest) String() string {
 func (*DeregisterTtlRequest) ProtoMessage() {}
 
 func (x *DeregisterTtlRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[76]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6765,7 +6964,7 @@ func (x *DeregisterTtlRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeregisterTtlRequest.ProtoReflect.Descriptor instead.
 func (*DeregisterTtlRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{76}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DeregisterTtlRequest) GetService() string {
@@ -6805,7 +7004,7 @@ type DeregisterTtlResponse struct {
 
 func (x *DeregisterTtlResponse) Reset() {
 	*x = DeregisterTtlResponse{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[77]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6817,7 +7016,7 @@ func (x *DeregisterTtlResponse) String() string {
 func (*DeregisterTtlResponse) ProtoMessage() {}
 
 func (x *DeregisterTtlResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[77]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6830,7 +7029,7 @@ func (x *DeregisterTtlResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeregisterTtlResponse.ProtoReflect.Descriptor instead.
 func (*DeregisterTtlResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{77}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DeregisterTtlResponse) GetRevision() uint64 {
@@ -6850,7 +7049,7 @@ type RegionsRequest struct {
 
 func (x *RegionsRequest) Reset() {
 	*x = RegionsRequest{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[78]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6862,7 +7061,7 @@ func (x *RegionsRequest) String() string {
 func (*RegionsRequest) ProtoMessage() {}
 
 func (x *RegionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[78]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6875,7 +7074,7 @@ func (x *RegionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionsRequest.ProtoReflect.Descriptor instead.
 func (*RegionsRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{78}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RegionsRequest) GetConsistency() Consistency {
@@ -6907,7 +7106,7 @@ type RegionsResponse struct {
 
 func (x *RegionsResponse) Reset() {
 	*x = RegionsResponse{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[79]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6919,7 +7118,7 @@ func (x *RegionsResponse) String() string {
 func (*RegionsResponse) ProtoMessage() {}
 
 func (x *RegionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[79]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6932,7 +7131,7 @@ func (x *RegionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionsResponse.ProtoReflect.Descriptor instead.
 func (*RegionsResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{79}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RegionsResponse) GetLocal() string {
@@ -6988,7 +7187,7 @@ type RegionLink struct {
 
 func (x *RegionLink) Reset() {
 	*x = RegionLink{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[80]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7000,7 +7199,7 @@ func (x *RegionLink) String() string {
 func (*RegionLink) ProtoMessage() {}
 
 func (x *RegionLink) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[80]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7013,7 +7212,7 @@ func (x *RegionLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionLink.ProtoReflect.Descriptor instead.
 func (*RegionLink) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{80}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RegionLink) GetRegion() string {
@@ -7075,7 +7274,7 @@ type ServiceImport struct {
 
 func (x *ServiceImport) Reset() {
 	*x = ServiceImport{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[81]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7087,7 +7286,7 @@ func (x *ServiceImport) String() string {
 func (*ServiceImport) ProtoMessage() {}
 
 func (x *ServiceImport) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[81]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7100,7 +7299,7 @@ func (x *ServiceImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceImport.ProtoReflect.Descriptor instead.
 func (*ServiceImport) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{81}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ServiceImport) GetService() string {
@@ -7175,7 +7374,7 @@ type AddRegionRequest struct {
 
 func (x *AddRegionRequest) Reset() {
 	*x = AddRegionRequest{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[82]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7187,7 +7386,7 @@ func (x *AddRegionRequest) String() string {
 func (*AddRegionRequest) ProtoMessage() {}
 
 func (x *AddRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[82]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7200,7 +7399,7 @@ func (x *AddRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRegionRequest.ProtoReflect.Descriptor instead.
 func (*AddRegionRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{82}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *AddRegionRequest) GetRegion() string {
@@ -7247,7 +7446,7 @@ type AddRegionResponse struct {
 
 func (x *AddRegionResponse) Reset() {
 	*x = AddRegionResponse{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[83]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7259,7 +7458,7 @@ func (x *AddRegionResponse) String() string {
 func (*AddRegionResponse) ProtoMessage() {}
 
 func (x *AddRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[83]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7272,7 +7471,7 @@ func (x *AddRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddRegionResponse.ProtoReflect.Descriptor instead.
 func (*AddRegionResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{83}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *AddRegionResponse) GetRevision() uint64 {
@@ -7293,7 +7492,7 @@ type RemoveRegionRequest struct {
 
 func (x *RemoveRegionRequest) Reset() {
 	*x = RemoveRegionRequest{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[84]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7305,7 +7504,7 @@ func (x *RemoveRegionRequest) String() string {
 func (*RemoveRegionRequest) ProtoMessage() {}
 
 func (x *RemoveRegionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[84]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7318,7 +7517,7 @@ func (x *RemoveRegionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRegionRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRegionRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{84}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RemoveRegionRequest) GetRegion() string {
@@ -7351,7 +7550,7 @@ type RemoveRegionResponse struct {
 
 func (x *RemoveRegionResponse) Reset() {
 	*x = RemoveRegionResponse{}
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[85]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7363,7 +7562,7 @@ func (x *RemoveRegionResponse) String() string {
 func (*RemoveRegionResponse) ProtoMessage() {}
 
 func (x *RemoveRegionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_catalog_proto_msgTypes[85]
+	mi := &file_rollcall_v1_catalog_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7376,7 +7575,7 @@ func (x *RemoveRegionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRegionResponse.ProtoReflect.Descriptor instead.
 func (*RemoveRegionResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{85}
+	return file_rollcall_v1_catalog_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RemoveRegionResponse) GetRevision() uint64 {
@@ -7687,14 +7886,15 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\tinstances\x18\x01 \x03(\v2\x15.rollcall.v1.InstanceR\tinstances\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1d\n" +
 	"\n" +
-	"next_after\x18\x03 \x01(\tR\tnextAfter\"\x91\x02\n" +
+	"next_after\x18\x03 \x01(\tR\tnextAfter\"\xb8\x02\n" +
 	"\x10SubscribeRequest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x123\n" +
 	"\x06filter\x18\x02 \x01(\v2\x1b.rollcall.v1.InstanceFilterR\x06filter\x12%\n" +
 	"\x0eafter_revision\x18\x03 \x01(\x04R\rafterRevision\x12%\n" +
 	"\x0eapplies_splits\x18\x04 \x01(\bR\rappliesSplits\x122\n" +
 	"\x15heartbeat_interval_ms\x18\x05 \x01(\rR\x13heartbeatIntervalMs\x12,\n" +
-	"\x12with_split_routing\x18\x06 \x01(\bR\x10withSplitRouting\"\xdb\x01\n" +
+	"\x12with_split_routing\x18\x06 \x01(\bR\x10withSplitRouting\x12%\n" +
+	"\x0ewith_penalties\x18\a \x01(\bR\rwithPenalties\"\xdb\x01\n" +
 	"\fSplitRouting\x12\x10\n" +
 	"\x03tag\x18\x01 \x01(\tR\x03tag\x12\x1f\n" +
 	"\vnew_version\x18\x02 \x01(\tR\n" +
@@ -7703,7 +7903,7 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x05stage\x18\x04 \x01(\tR\x05stage\x12\x1b\n" +
 	"\tpins_keys\x18\x05 \x01(\bR\bpinsKeys\x12\x1b\n" +
 	"\thash_seed\x18\x06 \x01(\rR\bhashSeed\x12%\n" +
-	"\x0ehash_threshold\x18\a \x01(\x04R\rhashThreshold\"\xfb\x03\n" +
+	"\x0ehash_threshold\x18\a \x01(\x04R\rhashThreshold\"\xb3\x04\n" +
 	"\x11SubscribeResponse\x12;\n" +
 	"\bsnapshot\x18\x01 \x01(\v2\x1d.rollcall.v1.InstanceSnapshotH\x00R\bsnapshot\x128\n" +
 	"\achanges\x18\x02 \x01(\v2\x1c.rollcall.v1.InstanceChangesH\x00R\achanges\x12\x1c\n" +
@@ -7711,7 +7911,8 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x05stale\x18\x04 \x01(\v2\x12.rollcall.v1.StaleH\x00R\x05stale\x12\x14\n" +
 	"\x04live\x18\x05 \x01(\x04H\x00R\x04live\x12:\n" +
 	"\bsettings\x18\x06 \x01(\v2\x1c.rollcall.v1.ServiceSettingsH\x00R\bsettings\x12@\n" +
-	"\rsplit_routing\x18\b \x01(\v2\x19.rollcall.v1.SplitRoutingH\x00R\fsplitRouting\x12.\n" +
+	"\rsplit_routing\x18\b \x01(\v2\x19.rollcall.v1.SplitRoutingH\x00R\fsplitRouting\x126\n" +
+	"\tpenalties\x18\t \x01(\v2\x16.rollcall.v1.PenaltiesH\x00R\tpenalties\x12.\n" +
 	"\arelease\x18\a \x01(\v2\x14.rollcall.v1.ReleaseR\arelease\x124\n" +
 	"\theartbeat\x18\x0e \x01(\v2\x16.rollcall.v1.HeartbeatR\theartbeat\x12#\n" +
 	"\rcluster_epoch\x18\x0f \x01(\tR\fclusterEpochB\x06\n" +
@@ -7814,13 +8015,14 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\fmin_revision\x18\x03 \x01(\x04R\vminRevision\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x14\n" +
 	"\x05after\x18\x05 \x01(\tR\x05after\x12\x0e\n" +
-	"\x02id\x18\x06 \x01(\tR\x02id\"\xa2\x01\n" +
+	"\x02id\x18\x06 \x01(\tR\x02id\"\xbc\x01\n" +
 	"\x13InstanceExplanation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x10receives_traffic\x18\x02 \x01(\bR\x0freceivesTraffic\x12\x18\n" +
 	"\areasons\x18\x03 \x03(\tR\areasons\x12 \n" +
 	"\vexplanation\x18\x04 \x01(\tR\vexplanation\x12\x14\n" +
-	"\x05hints\x18\x05 \x03(\tR\x05hints\"\x93\x01\n" +
+	"\x05hints\x18\x05 \x03(\tR\x05hints\x12\x18\n" +
+	"\apenalty\x18\x06 \x01(\tR\apenalty\"\x93\x01\n" +
 	"\x16ExplainTrafficResponse\x12>\n" +
 	"\tinstances\x18\x01 \x03(\v2 .rollcall.v1.InstanceExplanationR\tinstances\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1d\n" +
@@ -7845,7 +8047,7 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"2\n" +
 	"\x14ResetPrimaryResponse\x12\x1a\n" +
-	"\brevision\x18\x01 \x01(\x04R\brevision\"\xd6\a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\"\xfb\a\n" +
 	"\x15RegisterStreamRequest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -7871,7 +8073,8 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x06worker\x18\x15 \x01(\tR\x06worker\x12%\n" +
 	"\x0elisten_address\x18\x16 \x01(\tR\rlistenAddress\x12#\n" +
 	"\rroute_address\x18\x17 \x01(\tR\frouteAddress\x12$\n" +
-	"\x0ekeep_on_cancel\x18\x18 \x01(\bR\fkeepOnCancel\x1a7\n" +
+	"\x0ekeep_on_cancel\x18\x18 \x01(\bR\fkeepOnCancel\x12#\n" +
+	"\ranswers_pings\x18\x19 \x01(\bR\fanswersPings\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -7881,12 +8084,13 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01B\f\n" +
 	"\n" +
 	"weight_setB\x0e\n" +
-	"\fgrace_ms_set\"\xad\x02\n" +
+	"\fgrace_ms_set\"\xc1\x02\n" +
 	"\x16RegisterStreamResponse\x121\n" +
 	"\binstance\x18\x01 \x01(\v2\x15.rollcall.v1.InstanceR\binstance\x120\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1a.rollcall.v1.InstanceStateR\x05state\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x127\n" +
-	"\x06status\x18\x04 \x01(\x0e2\x1f.rollcall.v1.RegistrationStatusR\x06status\x124\n" +
+	"\x06status\x18\x04 \x01(\x0e2\x1f.rollcall.v1.RegistrationStatusR\x06status\x12\x12\n" +
+	"\x04ping\x18\x05 \x01(\bR\x04ping\x124\n" +
 	"\theartbeat\x18\x0e \x01(\v2\x16.rollcall.v1.HeartbeatR\theartbeat\x12#\n" +
 	"\rcluster_epoch\x18\x0f \x01(\tR\fclusterEpoch\"m\n" +
 	"\x0fSetStateRequest\x12\x18\n" +
@@ -7906,7 +8110,14 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\"7\n" +
 	"\x19CloseRegistrationResponse\x12\x1a\n" +
-	"\brevision\x18\x01 \x01(\x04R\brevision\"\x96\x05\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\"=\n" +
+	"\x11AnswerPingRequest\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\x14\n" +
+	"\x12AnswerPingResponse\"7\n" +
+	"\tPenalties\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x10\n" +
+	"\x03ids\x18\x02 \x03(\tR\x03ids\"\x96\x05\n" +
 	"\x12RegisterTtlRequest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -8002,7 +8213,7 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x12RegistrationStatus\x12#\n" +
 	"\x1fREGISTRATION_STATUS_UNSPECIFIED\x10\x00\x12\"\n" +
 	"\x1eREGISTRATION_STATUS_REGISTERED\x10\x01\x12 \n" +
-	"\x1cREGISTRATION_STATUS_REPLACED\x10\x022\x87\x14\n" +
+	"\x1cREGISTRATION_STATUS_REPLACED\x10\x022\xd6\x14\n" +
 	"\aCatalog\x12G\n" +
 	"\bServices\x12\x1c.rollcall.v1.ServicesRequest\x1a\x1d.rollcall.v1.ServicesResponse\x12J\n" +
 	"\tInstances\x12\x1d.rollcall.v1.InstancesRequest\x1a\x1e.rollcall.v1.InstancesResponse\x12L\n" +
@@ -8038,7 +8249,9 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x0eRegisterStream\x12\".rollcall.v1.RegisterStreamRequest\x1a#.rollcall.v1.RegisterStreamResponse0\x01\x12G\n" +
 	"\bSetState\x12\x1c.rollcall.v1.SetStateRequest\x1a\x1d.rollcall.v1.SetStateResponse\x12P\n" +
 	"\vReportCheck\x12\x1f.rollcall.v1.ReportCheckRequest\x1a .rollcall.v1.ReportCheckResponse\x12b\n" +
-	"\x11CloseRegistration\x12%.rollcall.v1.CloseRegistrationRequest\x1a&.rollcall.v1.CloseRegistrationResponse\x12P\n" +
+	"\x11CloseRegistration\x12%.rollcall.v1.CloseRegistrationRequest\x1a&.rollcall.v1.CloseRegistrationResponse\x12M\n" +
+	"\n" +
+	"AnswerPing\x12\x1e.rollcall.v1.AnswerPingRequest\x1a\x1f.rollcall.v1.AnswerPingResponse\x12P\n" +
 	"\vRegisterTtl\x12\x1f.rollcall.v1.RegisterTtlRequest\x1a .rollcall.v1.RegisterTtlResponse\x12V\n" +
 	"\rDeregisterTtl\x12!.rollcall.v1.DeregisterTtlRequest\x1a\".rollcall.v1.DeregisterTtlResponseB\x1d\n" +
 	"\vrollcall.v1B\fCatalogProtoP\x01b\x06proto3"
@@ -8056,7 +8269,7 @@ func file_rollcall_v1_catalog_proto_rawDescGZIP() []byte {
 }
 
 var file_rollcall_v1_catalog_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_rollcall_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
+var file_rollcall_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
 var file_rollcall_v1_catalog_proto_goTypes = []any{
 	(InstanceState)(0),                // 0: rollcall.v1.InstanceState
 	(ChangeType)(0),                   // 1: rollcall.v1.ChangeType
@@ -8135,192 +8348,198 @@ var file_rollcall_v1_catalog_proto_goTypes = []any{
 	(*ReportCheckResponse)(nil),       // 74: rollcall.v1.ReportCheckResponse
 	(*CloseRegistrationRequest)(nil),  // 75: rollcall.v1.CloseRegistrationRequest
 	(*CloseRegistrationResponse)(nil), // 76: rollcall.v1.CloseRegistrationResponse
-	(*RegisterTtlRequest)(nil),        // 77: rollcall.v1.RegisterTtlRequest
-	(*RegisterTtlResponse)(nil),       // 78: rollcall.v1.RegisterTtlResponse
-	(*DeregisterTtlRequest)(nil),      // 79: rollcall.v1.DeregisterTtlRequest
-	(*DeregisterTtlResponse)(nil),     // 80: rollcall.v1.DeregisterTtlResponse
-	(*RegionsRequest)(nil),            // 81: rollcall.v1.RegionsRequest
-	(*RegionsResponse)(nil),           // 82: rollcall.v1.RegionsResponse
-	(*RegionLink)(nil),                // 83: rollcall.v1.RegionLink
-	(*ServiceImport)(nil),             // 84: rollcall.v1.ServiceImport
-	(*AddRegionRequest)(nil),          // 85: rollcall.v1.AddRegionRequest
-	(*AddRegionResponse)(nil),         // 86: rollcall.v1.AddRegionResponse
-	(*RemoveRegionRequest)(nil),       // 87: rollcall.v1.RemoveRegionRequest
-	(*RemoveRegionResponse)(nil),      // 88: rollcall.v1.RemoveRegionResponse
-	nil,                               // 89: rollcall.v1.Instance.TagsEntry
-	nil,                               // 90: rollcall.v1.Instance.PortsEntry
-	nil,                               // 91: rollcall.v1.Instance.AnnotationsEntry
-	nil,                               // 92: rollcall.v1.ServiceSettings.FieldsEntry
-	nil,                               // 93: rollcall.v1.InstanceFilter.TagsEntry
-	nil,                               // 94: rollcall.v1.RegisterRequest.TagsEntry
-	nil,                               // 95: rollcall.v1.RegisterRequest.PortsEntry
-	nil,                               // 96: rollcall.v1.RegisterStreamRequest.TagsEntry
-	nil,                               // 97: rollcall.v1.RegisterStreamRequest.PortsEntry
-	nil,                               // 98: rollcall.v1.RegisterTtlRequest.TagsEntry
-	nil,                               // 99: rollcall.v1.RegisterTtlRequest.PortsEntry
-	(*Override)(nil),                  // 100: rollcall.v1.Override
-	(*HealthCheck)(nil),               // 101: rollcall.v1.HealthCheck
-	(*Maintenance)(nil),               // 102: rollcall.v1.Maintenance
-	(Consistency)(0),                  // 103: rollcall.v1.Consistency
-	(*Release)(nil),                   // 104: rollcall.v1.Release
-	(*Stale)(nil),                     // 105: rollcall.v1.Stale
-	(*Heartbeat)(nil),                 // 106: rollcall.v1.Heartbeat
-	(*ProtocolData)(nil),              // 107: rollcall.v1.ProtocolData
-	(*SetSplitRequest)(nil),           // 108: rollcall.v1.SetSplitRequest
-	(*ChangeRolloutRequest)(nil),      // 109: rollcall.v1.ChangeRolloutRequest
-	(*SetSplitResponse)(nil),          // 110: rollcall.v1.SetSplitResponse
-	(*ChangeRolloutResponse)(nil),     // 111: rollcall.v1.ChangeRolloutResponse
+	(*AnswerPingRequest)(nil),         // 77: rollcall.v1.AnswerPingRequest
+	(*AnswerPingResponse)(nil),        // 78: rollcall.v1.AnswerPingResponse
+	(*Penalties)(nil),                 // 79: rollcall.v1.Penalties
+	(*RegisterTtlRequest)(nil),        // 80: rollcall.v1.RegisterTtlRequest
+	(*RegisterTtlResponse)(nil),       // 81: rollcall.v1.RegisterTtlResponse
+	(*DeregisterTtlRequest)(nil),      // 82: rollcall.v1.DeregisterTtlRequest
+	(*DeregisterTtlResponse)(nil),     // 83: rollcall.v1.DeregisterTtlResponse
+	(*RegionsRequest)(nil),            // 84: rollcall.v1.RegionsRequest
+	(*RegionsResponse)(nil),           // 85: rollcall.v1.RegionsResponse
+	(*RegionLink)(nil),                // 86: rollcall.v1.RegionLink
+	(*ServiceImport)(nil),             // 87: rollcall.v1.ServiceImport
+	(*AddRegionRequest)(nil),          // 88: rollcall.v1.AddRegionRequest
+	(*AddRegionResponse)(nil),         // 89: rollcall.v1.AddRegionResponse
+	(*RemoveRegionRequest)(nil),       // 90: rollcall.v1.RemoveRegionRequest
+	(*RemoveRegionResponse)(nil),      // 91: rollcall.v1.RemoveRegionResponse
+	nil,                               // 92: rollcall.v1.Instance.TagsEntry
+	nil,                               // 93: rollcall.v1.Instance.PortsEntry
+	nil,                               // 94: rollcall.v1.Instance.AnnotationsEntry
+	nil,                               // 95: rollcall.v1.ServiceSettings.FieldsEntry
+	nil,                               // 96: rollcall.v1.InstanceFilter.TagsEntry
+	nil,                               // 97: rollcall.v1.RegisterRequest.TagsEntry
+	nil,                               // 98: rollcall.v1.RegisterRequest.PortsEntry
+	nil,                               // 99: rollcall.v1.RegisterStreamRequest.TagsEntry
+	nil,                               // 100: rollcall.v1.RegisterStreamRequest.PortsEntry
+	nil,                               // 101: rollcall.v1.RegisterTtlRequest.TagsEntry
+	nil,                               // 102: rollcall.v1.RegisterTtlRequest.PortsEntry
+	(*Override)(nil),                  // 103: rollcall.v1.Override
+	(*HealthCheck)(nil),               // 104: rollcall.v1.HealthCheck
+	(*Maintenance)(nil),               // 105: rollcall.v1.Maintenance
+	(Consistency)(0),                  // 106: rollcall.v1.Consistency
+	(*Release)(nil),                   // 107: rollcall.v1.Release
+	(*Stale)(nil),                     // 108: rollcall.v1.Stale
+	(*Heartbeat)(nil),                 // 109: rollcall.v1.Heartbeat
+	(*ProtocolData)(nil),              // 110: rollcall.v1.ProtocolData
+	(*SetSplitRequest)(nil),           // 111: rollcall.v1.SetSplitRequest
+	(*ChangeRolloutRequest)(nil),      // 112: rollcall.v1.ChangeRolloutRequest
+	(*SetSplitResponse)(nil),          // 113: rollcall.v1.SetSplitResponse
+	(*ChangeRolloutResponse)(nil),     // 114: rollcall.v1.ChangeRolloutResponse
 }
 var file_rollcall_v1_catalog_proto_depIdxs = []int32{
-	89,  // 0: rollcall.v1.Instance.tags:type_name -> rollcall.v1.Instance.TagsEntry
+	92,  // 0: rollcall.v1.Instance.tags:type_name -> rollcall.v1.Instance.TagsEntry
 	0,   // 1: rollcall.v1.Instance.state:type_name -> rollcall.v1.InstanceState
-	90,  // 2: rollcall.v1.Instance.ports:type_name -> rollcall.v1.Instance.PortsEntry
-	100, // 3: rollcall.v1.Instance.override:type_name -> rollcall.v1.Override
-	101, // 4: rollcall.v1.Instance.checks:type_name -> rollcall.v1.HealthCheck
-	102, // 5: rollcall.v1.Instance.maintenance:type_name -> rollcall.v1.Maintenance
-	91,  // 6: rollcall.v1.Instance.annotations:type_name -> rollcall.v1.Instance.AnnotationsEntry
-	92,  // 7: rollcall.v1.ServiceSettings.fields:type_name -> rollcall.v1.ServiceSettings.FieldsEntry
-	103, // 8: rollcall.v1.GetServiceRequest.consistency:type_name -> rollcall.v1.Consistency
+	93,  // 2: rollcall.v1.Instance.ports:type_name -> rollcall.v1.Instance.PortsEntry
+	103, // 3: rollcall.v1.Instance.override:type_name -> rollcall.v1.Override
+	104, // 4: rollcall.v1.Instance.checks:type_name -> rollcall.v1.HealthCheck
+	105, // 5: rollcall.v1.Instance.maintenance:type_name -> rollcall.v1.Maintenance
+	94,  // 6: rollcall.v1.Instance.annotations:type_name -> rollcall.v1.Instance.AnnotationsEntry
+	95,  // 7: rollcall.v1.ServiceSettings.fields:type_name -> rollcall.v1.ServiceSettings.FieldsEntry
+	106, // 8: rollcall.v1.GetServiceRequest.consistency:type_name -> rollcall.v1.Consistency
 	5,   // 9: rollcall.v1.GetServiceResponse.settings:type_name -> rollcall.v1.ServiceSettings
-	104, // 10: rollcall.v1.GetServiceResponse.release:type_name -> rollcall.v1.Release
+	107, // 10: rollcall.v1.GetServiceResponse.release:type_name -> rollcall.v1.Release
 	5,   // 11: rollcall.v1.SetServiceRequest.settings:type_name -> rollcall.v1.ServiceSettings
 	5,   // 12: rollcall.v1.SetServiceResponse.settings:type_name -> rollcall.v1.ServiceSettings
-	103, // 13: rollcall.v1.OverridesRequest.consistency:type_name -> rollcall.v1.Consistency
-	100, // 14: rollcall.v1.OverrideOf.override:type_name -> rollcall.v1.Override
+	106, // 13: rollcall.v1.OverridesRequest.consistency:type_name -> rollcall.v1.Consistency
+	103, // 14: rollcall.v1.OverrideOf.override:type_name -> rollcall.v1.Override
 	15,  // 15: rollcall.v1.OverridesResponse.overrides:type_name -> rollcall.v1.OverrideOf
 	18,  // 16: rollcall.v1.AnnounceHostRequest.refusals:type_name -> rollcall.v1.RefusedRegistration
 	20,  // 17: rollcall.v1.Host.agents:type_name -> rollcall.v1.HostAgent
 	21,  // 18: rollcall.v1.Host.drain:type_name -> rollcall.v1.HostDrain
 	3,   // 19: rollcall.v1.Host.instances:type_name -> rollcall.v1.Instance
 	18,  // 20: rollcall.v1.HostAgent.refusals:type_name -> rollcall.v1.RefusedRegistration
-	103, // 21: rollcall.v1.HostsRequest.consistency:type_name -> rollcall.v1.Consistency
+	106, // 21: rollcall.v1.HostsRequest.consistency:type_name -> rollcall.v1.Consistency
 	19,  // 22: rollcall.v1.HostsResponse.hosts:type_name -> rollcall.v1.Host
-	103, // 23: rollcall.v1.PreviewDrainRequest.consistency:type_name -> rollcall.v1.Consistency
+	106, // 23: rollcall.v1.PreviewDrainRequest.consistency:type_name -> rollcall.v1.Consistency
 	31,  // 24: rollcall.v1.PreviewDrainResponse.impacts:type_name -> rollcall.v1.DrainImpact
-	103, // 25: rollcall.v1.DeparturesRequest.consistency:type_name -> rollcall.v1.Consistency
+	106, // 25: rollcall.v1.DeparturesRequest.consistency:type_name -> rollcall.v1.Consistency
 	34,  // 26: rollcall.v1.DeparturesResponse.departures:type_name -> rollcall.v1.Departure
-	103, // 27: rollcall.v1.ServicesRequest.consistency:type_name -> rollcall.v1.Consistency
+	106, // 27: rollcall.v1.ServicesRequest.consistency:type_name -> rollcall.v1.Consistency
 	41,  // 28: rollcall.v1.ServiceSummary.rollout:type_name -> rollcall.v1.RolloutSummary
 	39,  // 29: rollcall.v1.ServiceSummary.versions:type_name -> rollcall.v1.VersionSummary
 	38,  // 30: rollcall.v1.ServiceSummary.cut_off_reader:type_name -> rollcall.v1.CutOffReader
 	40,  // 31: rollcall.v1.VersionSummary.split:type_name -> rollcall.v1.SplitSummary
 	37,  // 32: rollcall.v1.ServicesResponse.services:type_name -> rollcall.v1.ServiceSummary
-	93,  // 33: rollcall.v1.InstanceFilter.tags:type_name -> rollcall.v1.InstanceFilter.TagsEntry
+	96,  // 33: rollcall.v1.InstanceFilter.tags:type_name -> rollcall.v1.InstanceFilter.TagsEntry
 	0,   // 34: rollcall.v1.InstanceFilter.states:type_name -> rollcall.v1.InstanceState
-	103, // 35: rollcall.v1.InstancesRequest.consistency:type_name -> rollcall.v1.Consistency
+	106, // 35: rollcall.v1.InstancesRequest.consistency:type_name -> rollcall.v1.Consistency
 	43,  // 36: rollcall.v1.InstancesRequest.filter:type_name -> rollcall.v1.InstanceFilter
 	3,   // 37: rollcall.v1.InstancesResponse.instances:type_name -> rollcall.v1.Instance
 	43,  // 38: rollcall.v1.SubscribeRequest.filter:type_name -> rollcall.v1.InstanceFilter
 	49,  // 39: rollcall.v1.SubscribeResponse.snapshot:type_name -> rollcall.v1.InstanceSnapshot
 	51,  // 40: rollcall.v1.SubscribeResponse.changes:type_name -> rollcall.v1.InstanceChanges
-	105, // 41: rollcall.v1.SubscribeResponse.stale:type_name -> rollcall.v1.Stale
+	108, // 41: rollcall.v1.SubscribeResponse.stale:type_name -> rollcall.v1.Stale
 	5,   // 42: rollcall.v1.SubscribeResponse.settings:type_name -> rollcall.v1.ServiceSettings
 	47,  // 43: rollcall.v1.SubscribeResponse.split_routing:type_name -> rollcall.v1.SplitRouting
-	104, // 44: rollcall.v1.SubscribeResponse.release:type_name -> rollcall.v1.Release
-	106, // 45: rollcall.v1.SubscribeResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
-	3,   // 46: rollcall.v1.InstanceSnapshot.instances:type_name -> rollcall.v1.Instance
-	1,   // 47: rollcall.v1.InstanceChange.type:type_name -> rollcall.v1.ChangeType
-	3,   // 48: rollcall.v1.InstanceChange.instance:type_name -> rollcall.v1.Instance
-	50,  // 49: rollcall.v1.InstanceChanges.changes:type_name -> rollcall.v1.InstanceChange
-	94,  // 50: rollcall.v1.RegisterRequest.tags:type_name -> rollcall.v1.RegisterRequest.TagsEntry
-	0,   // 51: rollcall.v1.RegisterRequest.state:type_name -> rollcall.v1.InstanceState
-	95,  // 52: rollcall.v1.RegisterRequest.ports:type_name -> rollcall.v1.RegisterRequest.PortsEntry
-	4,   // 53: rollcall.v1.RegisterRequest.checks:type_name -> rollcall.v1.CheckReport
-	107, // 54: rollcall.v1.RegisterRequest.protocol_data:type_name -> rollcall.v1.ProtocolData
-	3,   // 55: rollcall.v1.RegisterResponse.instance:type_name -> rollcall.v1.Instance
-	52,  // 56: rollcall.v1.UpdateInstanceRequest.instance:type_name -> rollcall.v1.RegisterRequest
-	103, // 57: rollcall.v1.SuspectsRequest.consistency:type_name -> rollcall.v1.Consistency
-	3,   // 58: rollcall.v1.Suspect.instance:type_name -> rollcall.v1.Instance
-	58,  // 59: rollcall.v1.SuspectsResponse.suspects:type_name -> rollcall.v1.Suspect
-	103, // 60: rollcall.v1.ExplainTrafficRequest.consistency:type_name -> rollcall.v1.Consistency
-	61,  // 61: rollcall.v1.ExplainTrafficResponse.instances:type_name -> rollcall.v1.InstanceExplanation
-	96,  // 62: rollcall.v1.RegisterStreamRequest.tags:type_name -> rollcall.v1.RegisterStreamRequest.TagsEntry
-	0,   // 63: rollcall.v1.RegisterStreamRequest.state:type_name -> rollcall.v1.InstanceState
-	97,  // 64: rollcall.v1.RegisterStreamRequest.ports:type_name -> rollcall.v1.RegisterStreamRequest.PortsEntry
-	4,   // 65: rollcall.v1.RegisterStreamRequest.checks:type_name -> rollcall.v1.CheckReport
-	3,   // 66: rollcall.v1.RegisterStreamResponse.instance:type_name -> rollcall.v1.Instance
-	0,   // 67: rollcall.v1.RegisterStreamResponse.state:type_name -> rollcall.v1.InstanceState
-	2,   // 68: rollcall.v1.RegisterStreamResponse.status:type_name -> rollcall.v1.RegistrationStatus
-	106, // 69: rollcall.v1.RegisterStreamResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
-	0,   // 70: rollcall.v1.SetStateRequest.state:type_name -> rollcall.v1.InstanceState
-	4,   // 71: rollcall.v1.ReportCheckRequest.check:type_name -> rollcall.v1.CheckReport
-	98,  // 72: rollcall.v1.RegisterTtlRequest.tags:type_name -> rollcall.v1.RegisterTtlRequest.TagsEntry
-	0,   // 73: rollcall.v1.RegisterTtlRequest.state:type_name -> rollcall.v1.InstanceState
-	99,  // 74: rollcall.v1.RegisterTtlRequest.ports:type_name -> rollcall.v1.RegisterTtlRequest.PortsEntry
-	4,   // 75: rollcall.v1.RegisterTtlRequest.checks:type_name -> rollcall.v1.CheckReport
-	3,   // 76: rollcall.v1.RegisterTtlResponse.instance:type_name -> rollcall.v1.Instance
-	103, // 77: rollcall.v1.RegionsRequest.consistency:type_name -> rollcall.v1.Consistency
-	83,  // 78: rollcall.v1.RegionsResponse.links:type_name -> rollcall.v1.RegionLink
-	84,  // 79: rollcall.v1.RegionLink.imports:type_name -> rollcall.v1.ServiceImport
-	36,  // 80: rollcall.v1.Catalog.Services:input_type -> rollcall.v1.ServicesRequest
-	44,  // 81: rollcall.v1.Catalog.Instances:input_type -> rollcall.v1.InstancesRequest
-	46,  // 82: rollcall.v1.Catalog.Subscribe:input_type -> rollcall.v1.SubscribeRequest
-	52,  // 83: rollcall.v1.Catalog.Register:input_type -> rollcall.v1.RegisterRequest
-	55,  // 84: rollcall.v1.Catalog.Deregister:input_type -> rollcall.v1.DeregisterRequest
-	6,   // 85: rollcall.v1.Catalog.GetService:input_type -> rollcall.v1.GetServiceRequest
-	8,   // 86: rollcall.v1.Catalog.SetService:input_type -> rollcall.v1.SetServiceRequest
-	108, // 87: rollcall.v1.Catalog.SetSplit:input_type -> rollcall.v1.SetSplitRequest
-	109, // 88: rollcall.v1.Catalog.ChangeRollout:input_type -> rollcall.v1.ChangeRolloutRequest
-	10,  // 89: rollcall.v1.Catalog.SetOverride:input_type -> rollcall.v1.SetOverrideRequest
-	12,  // 90: rollcall.v1.Catalog.RemoveOverride:input_type -> rollcall.v1.RemoveOverrideRequest
-	14,  // 91: rollcall.v1.Catalog.Overrides:input_type -> rollcall.v1.OverridesRequest
-	22,  // 92: rollcall.v1.Catalog.Hosts:input_type -> rollcall.v1.HostsRequest
-	24,  // 93: rollcall.v1.Catalog.DrainHost:input_type -> rollcall.v1.DrainHostRequest
-	26,  // 94: rollcall.v1.Catalog.UndrainHost:input_type -> rollcall.v1.UndrainHostRequest
-	28,  // 95: rollcall.v1.Catalog.RemoveHost:input_type -> rollcall.v1.RemoveHostRequest
-	30,  // 96: rollcall.v1.Catalog.PreviewDrain:input_type -> rollcall.v1.PreviewDrainRequest
-	81,  // 97: rollcall.v1.Catalog.Regions:input_type -> rollcall.v1.RegionsRequest
-	85,  // 98: rollcall.v1.Catalog.AddRegion:input_type -> rollcall.v1.AddRegionRequest
-	87,  // 99: rollcall.v1.Catalog.RemoveRegion:input_type -> rollcall.v1.RemoveRegionRequest
-	57,  // 100: rollcall.v1.Catalog.Suspects:input_type -> rollcall.v1.SuspectsRequest
-	60,  // 101: rollcall.v1.Catalog.Explain:input_type -> rollcall.v1.ExplainTrafficRequest
-	63,  // 102: rollcall.v1.Catalog.DropSuspects:input_type -> rollcall.v1.DropSuspectsRequest
-	65,  // 103: rollcall.v1.Catalog.Promote:input_type -> rollcall.v1.PromoteRequest
-	67,  // 104: rollcall.v1.Catalog.ResetPrimary:input_type -> rollcall.v1.ResetPrimaryRequest
-	33,  // 105: rollcall.v1.Catalog.Departures:input_type -> rollcall.v1.DeparturesRequest
-	69,  // 106: rollcall.v1.Catalog.RegisterStream:input_type -> rollcall.v1.RegisterStreamRequest
-	71,  // 107: rollcall.v1.Catalog.SetState:input_type -> rollcall.v1.SetStateRequest
-	73,  // 108: rollcall.v1.Catalog.ReportCheck:input_type -> rollcall.v1.ReportCheckRequest
-	75,  // 109: rollcall.v1.Catalog.CloseRegistration:input_type -> rollcall.v1.CloseRegistrationRequest
-	77,  // 110: rollcall.v1.Catalog.RegisterTtl:input_type -> rollcall.v1.RegisterTtlRequest
-	79,  // 111: rollcall.v1.Catalog.DeregisterTtl:input_type -> rollcall.v1.DeregisterTtlRequest
-	42,  // 112: rollcall.v1.Catalog.Services:output_type -> rollcall.v1.ServicesResponse
-	45,  // 113: rollcall.v1.Catalog.Instances:output_type -> rollcall.v1.InstancesResponse
-	48,  // 114: rollcall.v1.Catalog.Subscribe:output_type -> rollcall.v1.SubscribeResponse
-	53,  // 115: rollcall.v1.Catalog.Register:output_type -> rollcall.v1.RegisterResponse
-	56,  // 116: rollcall.v1.Catalog.Deregister:output_type -> rollcall.v1.DeregisterResponse
-	7,   // 117: rollcall.v1.Catalog.GetService:output_type -> rollcall.v1.GetServiceResponse
-	9,   // 118: rollcall.v1.Catalog.SetService:output_type -> rollcall.v1.SetServiceResponse
-	110, // 119: rollcall.v1.Catalog.SetSplit:output_type -> rollcall.v1.SetSplitResponse
-	111, // 120: rollcall.v1.Catalog.ChangeRollout:output_type -> rollcall.v1.ChangeRolloutResponse
-	11,  // 121: rollcall.v1.Catalog.SetOverride:output_type -> rollcall.v1.SetOverrideResponse
-	13,  // 122: rollcall.v1.Catalog.RemoveOverride:output_type -> rollcall.v1.RemoveOverrideResponse
-	16,  // 123: rollcall.v1.Catalog.Overrides:output_type -> rollcall.v1.OverridesResponse
-	23,  // 124: rollcall.v1.Catalog.Hosts:output_type -> rollcall.v1.HostsResponse
-	25,  // 125: rollcall.v1.Catalog.DrainHost:output_type -> rollcall.v1.DrainHostResponse
-	27,  // 126: rollcall.v1.Catalog.UndrainHost:output_type -> rollcall.v1.UndrainHostResponse
-	29,  // 127: rollcall.v1.Catalog.RemoveHost:output_type -> rollcall.v1.RemoveHostResponse
-	32,  // 128: rollcall.v1.Catalog.PreviewDrain:output_type -> rollcall.v1.PreviewDrainResponse
-	82,  // 129: rollcall.v1.Catalog.Regions:output_type -> rollcall.v1.RegionsResponse
-	86,  // 130: rollcall.v1.Catalog.AddRegion:output_type -> rollcall.v1.AddRegionResponse
-	88,  // 131: rollcall.v1.Catalog.RemoveRegion:output_type -> rollcall.v1.RemoveRegionResponse
-	59,  // 132: rollcall.v1.Catalog.Suspects:output_type -> rollcall.v1.SuspectsResponse
-	62,  // 133: rollcall.v1.Catalog.Explain:output_type -> rollcall.v1.ExplainTrafficResponse
-	64,  // 134: rollcall.v1.Catalog.DropSuspects:output_type -> rollcall.v1.DropSuspectsResponse
-	66,  // 135: rollcall.v1.Catalog.Promote:output_type -> rollcall.v1.PromoteResponse
-	68,  // 136: rollcall.v1.Catalog.ResetPrimary:output_type -> rollcall.v1.ResetPrimaryResponse
-	35,  // 137: rollcall.v1.Catalog.Departures:output_type -> rollcall.v1.DeparturesResponse
-	70,  // 138: rollcall.v1.Catalog.RegisterStream:output_type -> rollcall.v1.RegisterStreamResponse
-	72,  // 139: rollcall.v1.Catalog.SetState:output_type -> rollcall.v1.SetStateResponse
-	74,  // 140: rollcall.v1.Catalog.ReportCheck:output_type -> rollcall.v1.ReportCheckResponse
-	76,  // 141: rollcall.v1.Catalog.CloseRegistration:output_type -> rollcall.v1.CloseRegistrationResponse
-	78,  // 142: rollcall.v1.Catalog.RegisterTtl:output_type -> rollcall.v1.RegisterTtlResponse
-	80,  // 143: rollcall.v1.Catalog.DeregisterTtl:output_type -> rollcall.v1.DeregisterTtlResponse
-	112, // [112:144] is the sub-list for method output_type
-	80,  // [80:112] is the sub-list for method input_type
-	80,  // [80:80] is the sub-list for extension type_name
-	80,  // [80:80] is the sub-list for extension extendee
-	0,   // [0:80] is the sub-list for field type_name
+	79,  // 44: rollcall.v1.SubscribeResponse.penalties:type_name -> rollcall.v1.Penalties
+	107, // 45: rollcall.v1.SubscribeResponse.release:type_name -> rollcall.v1.Release
+	109, // 46: rollcall.v1.SubscribeResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
+	3,   // 47: rollcall.v1.InstanceSnapshot.instances:type_name -> rollcall.v1.Instance
+	1,   // 48: rollcall.v1.InstanceChange.type:type_name -> rollcall.v1.ChangeType
+	3,   // 49: rollcall.v1.InstanceChange.instance:type_name -> rollcall.v1.Instance
+	50,  // 50: rollcall.v1.InstanceChanges.changes:type_name -> rollcall.v1.InstanceChange
+	97,  // 51: rollcall.v1.RegisterRequest.tags:type_name -> rollcall.v1.RegisterRequest.TagsEntry
+	0,   // 52: rollcall.v1.RegisterRequest.state:type_name -> rollcall.v1.InstanceState
+	98,  // 53: rollcall.v1.RegisterRequest.ports:type_name -> rollcall.v1.RegisterRequest.PortsEntry
+	4,   // 54: rollcall.v1.RegisterRequest.checks:type_name -> rollcall.v1.CheckReport
+	110, // 55: rollcall.v1.RegisterRequest.protocol_data:type_name -> rollcall.v1.ProtocolData
+	3,   // 56: rollcall.v1.RegisterResponse.instance:type_name -> rollcall.v1.Instance
+	52,  // 57: rollcall.v1.UpdateInstanceRequest.instance:type_name -> rollcall.v1.RegisterRequest
+	106, // 58: rollcall.v1.SuspectsRequest.consistency:type_name -> rollcall.v1.Consistency
+	3,   // 59: rollcall.v1.Suspect.instance:type_name -> rollcall.v1.Instance
+	58,  // 60: rollcall.v1.SuspectsResponse.suspects:type_name -> rollcall.v1.Suspect
+	106, // 61: rollcall.v1.ExplainTrafficRequest.consistency:type_name -> rollcall.v1.Consistency
+	61,  // 62: rollcall.v1.ExplainTrafficResponse.instances:type_name -> rollcall.v1.InstanceExplanation
+	99,  // 63: rollcall.v1.RegisterStreamRequest.tags:type_name -> rollcall.v1.RegisterStreamRequest.TagsEntry
+	0,   // 64: rollcall.v1.RegisterStreamRequest.state:type_name -> rollcall.v1.InstanceState
+	100, // 65: rollcall.v1.RegisterStreamRequest.ports:type_name -> rollcall.v1.RegisterStreamRequest.PortsEntry
+	4,   // 66: rollcall.v1.RegisterStreamRequest.checks:type_name -> rollcall.v1.CheckReport
+	3,   // 67: rollcall.v1.RegisterStreamResponse.instance:type_name -> rollcall.v1.Instance
+	0,   // 68: rollcall.v1.RegisterStreamResponse.state:type_name -> rollcall.v1.InstanceState
+	2,   // 69: rollcall.v1.RegisterStreamResponse.status:type_name -> rollcall.v1.RegistrationStatus
+	109, // 70: rollcall.v1.RegisterStreamResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
+	0,   // 71: rollcall.v1.SetStateRequest.state:type_name -> rollcall.v1.InstanceState
+	4,   // 72: rollcall.v1.ReportCheckRequest.check:type_name -> rollcall.v1.CheckReport
+	101, // 73: rollcall.v1.RegisterTtlRequest.tags:type_name -> rollcall.v1.RegisterTtlRequest.TagsEntry
+	0,   // 74: rollcall.v1.RegisterTtlRequest.state:type_name -> rollcall.v1.InstanceState
+	102, // 75: rollcall.v1.RegisterTtlRequest.ports:type_name -> rollcall.v1.RegisterTtlRequest.PortsEntry
+	4,   // 76: rollcall.v1.RegisterTtlRequest.checks:type_name -> rollcall.v1.CheckReport
+	3,   // 77: rollcall.v1.RegisterTtlResponse.instance:type_name -> rollcall.v1.Instance
+	106, // 78: rollcall.v1.RegionsRequest.consistency:type_name -> rollcall.v1.Consistency
+	86,  // 79: rollcall.v1.RegionsResponse.links:type_name -> rollcall.v1.RegionLink
+	87,  // 80: rollcall.v1.RegionLink.imports:type_name -> rollcall.v1.ServiceImport
+	36,  // 81: rollcall.v1.Catalog.Services:input_type -> rollcall.v1.ServicesRequest
+	44,  // 82: rollcall.v1.Catalog.Instances:input_type -> rollcall.v1.InstancesRequest
+	46,  // 83: rollcall.v1.Catalog.Subscribe:input_type -> rollcall.v1.SubscribeRequest
+	52,  // 84: rollcall.v1.Catalog.Register:input_type -> rollcall.v1.RegisterRequest
+	55,  // 85: rollcall.v1.Catalog.Deregister:input_type -> rollcall.v1.DeregisterRequest
+	6,   // 86: rollcall.v1.Catalog.GetService:input_type -> rollcall.v1.GetServiceRequest
+	8,   // 87: rollcall.v1.Catalog.SetService:input_type -> rollcall.v1.SetServiceRequest
+	111, // 88: rollcall.v1.Catalog.SetSplit:input_type -> rollcall.v1.SetSplitRequest
+	112, // 89: rollcall.v1.Catalog.ChangeRollout:input_type -> rollcall.v1.ChangeRolloutRequest
+	10,  // 90: rollcall.v1.Catalog.SetOverride:input_type -> rollcall.v1.SetOverrideRequest
+	12,  // 91: rollcall.v1.Catalog.RemoveOverride:input_type -> rollcall.v1.RemoveOverrideRequest
+	14,  // 92: rollcall.v1.Catalog.Overrides:input_type -> rollcall.v1.OverridesRequest
+	22,  // 93: rollcall.v1.Catalog.Hosts:input_type -> rollcall.v1.HostsRequest
+	24,  // 94: rollcall.v1.Catalog.DrainHost:input_type -> rollcall.v1.DrainHostRequest
+	26,  // 95: rollcall.v1.Catalog.UndrainHost:input_type -> rollcall.v1.UndrainHostRequest
+	28,  // 96: rollcall.v1.Catalog.RemoveHost:input_type -> rollcall.v1.RemoveHostRequest
+	30,  // 97: rollcall.v1.Catalog.PreviewDrain:input_type -> rollcall.v1.PreviewDrainRequest
+	84,  // 98: rollcall.v1.Catalog.Regions:input_type -> rollcall.v1.RegionsRequest
+	88,  // 99: rollcall.v1.Catalog.AddRegion:input_type -> rollcall.v1.AddRegionRequest
+	90,  // 100: rollcall.v1.Catalog.RemoveRegion:input_type -> rollcall.v1.RemoveRegionRequest
+	57,  // 101: rollcall.v1.Catalog.Suspects:input_type -> rollcall.v1.SuspectsRequest
+	60,  // 102: rollcall.v1.Catalog.Explain:input_type -> rollcall.v1.ExplainTrafficRequest
+	63,  // 103: rollcall.v1.Catalog.DropSuspects:input_type -> rollcall.v1.DropSuspectsRequest
+	65,  // 104: rollcall.v1.Catalog.Promote:input_type -> rollcall.v1.PromoteRequest
+	67,  // 105: rollcall.v1.Catalog.ResetPrimary:input_type -> rollcall.v1.ResetPrimaryRequest
+	33,  // 106: rollcall.v1.Catalog.Departures:input_type -> rollcall.v1.DeparturesRequest
+	69,  // 107: rollcall.v1.Catalog.RegisterStream:input_type -> rollcall.v1.RegisterStreamRequest
+	71,  // 108: rollcall.v1.Catalog.SetState:input_type -> rollcall.v1.SetStateRequest
+	73,  // 109: rollcall.v1.Catalog.ReportCheck:input_type -> rollcall.v1.ReportCheckRequest
+	75,  // 110: rollcall.v1.Catalog.CloseRegistration:input_type -> rollcall.v1.CloseRegistrationRequest
+	77,  // 111: rollcall.v1.Catalog.AnswerPing:input_type -> rollcall.v1.AnswerPingRequest
+	80,  // 112: rollcall.v1.Catalog.RegisterTtl:input_type -> rollcall.v1.RegisterTtlRequest
+	82,  // 113: rollcall.v1.Catalog.DeregisterTtl:input_type -> rollcall.v1.DeregisterTtlRequest
+	42,  // 114: rollcall.v1.Catalog.Services:output_type -> rollcall.v1.ServicesResponse
+	45,  // 115: rollcall.v1.Catalog.Instances:output_type -> rollcall.v1.InstancesResponse
+	48,  // 116: rollcall.v1.Catalog.Subscribe:output_type -> rollcall.v1.SubscribeResponse
+	53,  // 117: rollcall.v1.Catalog.Register:output_type -> rollcall.v1.RegisterResponse
+	56,  // 118: rollcall.v1.Catalog.Deregister:output_type -> rollcall.v1.DeregisterResponse
+	7,   // 119: rollcall.v1.Catalog.GetService:output_type -> rollcall.v1.GetServiceResponse
+	9,   // 120: rollcall.v1.Catalog.SetService:output_type -> rollcall.v1.SetServiceResponse
+	113, // 121: rollcall.v1.Catalog.SetSplit:output_type -> rollcall.v1.SetSplitResponse
+	114, // 122: rollcall.v1.Catalog.ChangeRollout:output_type -> rollcall.v1.ChangeRolloutResponse
+	11,  // 123: rollcall.v1.Catalog.SetOverride:output_type -> rollcall.v1.SetOverrideResponse
+	13,  // 124: rollcall.v1.Catalog.RemoveOverride:output_type -> rollcall.v1.RemoveOverrideResponse
+	16,  // 125: rollcall.v1.Catalog.Overrides:output_type -> rollcall.v1.OverridesResponse
+	23,  // 126: rollcall.v1.Catalog.Hosts:output_type -> rollcall.v1.HostsResponse
+	25,  // 127: rollcall.v1.Catalog.DrainHost:output_type -> rollcall.v1.DrainHostResponse
+	27,  // 128: rollcall.v1.Catalog.UndrainHost:output_type -> rollcall.v1.UndrainHostResponse
+	29,  // 129: rollcall.v1.Catalog.RemoveHost:output_type -> rollcall.v1.RemoveHostResponse
+	32,  // 130: rollcall.v1.Catalog.PreviewDrain:output_type -> rollcall.v1.PreviewDrainResponse
+	85,  // 131: rollcall.v1.Catalog.Regions:output_type -> rollcall.v1.RegionsResponse
+	89,  // 132: rollcall.v1.Catalog.AddRegion:output_type -> rollcall.v1.AddRegionResponse
+	91,  // 133: rollcall.v1.Catalog.RemoveRegion:output_type -> rollcall.v1.RemoveRegionResponse
+	59,  // 134: rollcall.v1.Catalog.Suspects:output_type -> rollcall.v1.SuspectsResponse
+	62,  // 135: rollcall.v1.Catalog.Explain:output_type -> rollcall.v1.ExplainTrafficResponse
+	64,  // 136: rollcall.v1.Catalog.DropSuspects:output_type -> rollcall.v1.DropSuspectsResponse
+	66,  // 137: rollcall.v1.Catalog.Promote:output_type -> rollcall.v1.PromoteResponse
+	68,  // 138: rollcall.v1.Catalog.ResetPrimary:output_type -> rollcall.v1.ResetPrimaryResponse
+	35,  // 139: rollcall.v1.Catalog.Departures:output_type -> rollcall.v1.DeparturesResponse
+	70,  // 140: rollcall.v1.Catalog.RegisterStream:output_type -> rollcall.v1.RegisterStreamResponse
+	72,  // 141: rollcall.v1.Catalog.SetState:output_type -> rollcall.v1.SetStateResponse
+	74,  // 142: rollcall.v1.Catalog.ReportCheck:output_type -> rollcall.v1.ReportCheckResponse
+	76,  // 143: rollcall.v1.Catalog.CloseRegistration:output_type -> rollcall.v1.CloseRegistrationResponse
+	78,  // 144: rollcall.v1.Catalog.AnswerPing:output_type -> rollcall.v1.AnswerPingResponse
+	81,  // 145: rollcall.v1.Catalog.RegisterTtl:output_type -> rollcall.v1.RegisterTtlResponse
+	83,  // 146: rollcall.v1.Catalog.DeregisterTtl:output_type -> rollcall.v1.DeregisterTtlResponse
+	114, // [114:147] is the sub-list for method output_type
+	81,  // [81:114] is the sub-list for method input_type
+	81,  // [81:81] is the sub-list for extension type_name
+	81,  // [81:81] is the sub-list for extension extendee
+	0,   // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_rollcall_v1_catalog_proto_init() }
@@ -8353,6 +8572,7 @@ func file_rollcall_v1_catalog_proto_init() {
 		(*SubscribeResponse_Live)(nil),
 		(*SubscribeResponse_Settings)(nil),
 		(*SubscribeResponse_SplitRouting)(nil),
+		(*SubscribeResponse_Penalties)(nil),
 	}
 	file_rollcall_v1_catalog_proto_msgTypes[49].OneofWrappers = []any{
 		(*RegisterRequest_Weight)(nil),
@@ -8362,7 +8582,7 @@ func file_rollcall_v1_catalog_proto_init() {
 		(*RegisterStreamRequest_Weight)(nil),
 		(*RegisterStreamRequest_GraceMs)(nil),
 	}
-	file_rollcall_v1_catalog_proto_msgTypes[74].OneofWrappers = []any{
+	file_rollcall_v1_catalog_proto_msgTypes[77].OneofWrappers = []any{
 		(*RegisterTtlRequest_Weight)(nil),
 	}
 	type x struct{}
@@ -8371,7 +8591,7 @@ func file_rollcall_v1_catalog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rollcall_v1_catalog_proto_rawDesc), len(file_rollcall_v1_catalog_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   97,
+			NumMessages:   100,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

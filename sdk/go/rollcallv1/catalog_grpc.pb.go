@@ -51,6 +51,7 @@ const (
 	Catalog_SetState_FullMethodName          = "/rollcall.v1.Catalog/SetState"
 	Catalog_ReportCheck_FullMethodName       = "/rollcall.v1.Catalog/ReportCheck"
 	Catalog_CloseRegistration_FullMethodName = "/rollcall.v1.Catalog/CloseRegistration"
+	Catalog_AnswerPing_FullMethodName        = "/rollcall.v1.Catalog/AnswerPing"
 	Catalog_RegisterTtl_FullMethodName       = "/rollcall.v1.Catalog/RegisterTtl"
 	Catalog_DeregisterTtl_FullMethodName     = "/rollcall.v1.Catalog/DeregisterTtl"
 )
@@ -177,6 +178,8 @@ type CatalogClient interface {
 	// DEREGISTERED. Unlike a cancellation, it has a response, so a process can wait for it before it
 	// exits. Like SetState, it must use the same channel.
 	CloseRegistration(ctx context.Context, in *CloseRegistrationRequest, opts ...grpc.CallOption) (*CloseRegistrationResponse, error)
+	// Responds to a `ping` of RegisterStream. Like SetState, it must use the same channel.
+	AnswerPing(ctx context.Context, in *AnswerPingRequest, opts ...grpc.CallOption) (*AnswerPingResponse, error)
 	// Creates or renews a TTL registration, for programs that cannot keep a stream open, such as cron
 	// jobs, scripts and HTTP clients. Any member accepts a renewal, and an unchanged renewal causes
 	// no write. The instance is deregistered if it is not renewed within `ttl_ms`.
@@ -513,6 +516,16 @@ func (c *catalogClient) CloseRegistration(ctx context.Context, in *CloseRegistra
 	return out, nil
 }
 
+func (c *catalogClient) AnswerPing(ctx context.Context, in *AnswerPingRequest, opts ...grpc.CallOption) (*AnswerPingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AnswerPingResponse)
+	err := c.cc.Invoke(ctx, Catalog_AnswerPing_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *catalogClient) RegisterTtl(ctx context.Context, in *RegisterTtlRequest, opts ...grpc.CallOption) (*RegisterTtlResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RegisterTtlResponse)
@@ -655,6 +668,8 @@ type CatalogServer interface {
 	// DEREGISTERED. Unlike a cancellation, it has a response, so a process can wait for it before it
 	// exits. Like SetState, it must use the same channel.
 	CloseRegistration(context.Context, *CloseRegistrationRequest) (*CloseRegistrationResponse, error)
+	// Responds to a `ping` of RegisterStream. Like SetState, it must use the same channel.
+	AnswerPing(context.Context, *AnswerPingRequest) (*AnswerPingResponse, error)
 	// Creates or renews a TTL registration, for programs that cannot keep a stream open, such as cron
 	// jobs, scripts and HTTP clients. Any member accepts a renewal, and an unchanged renewal causes
 	// no write. The instance is deregistered if it is not renewed within `ttl_ms`.
@@ -762,6 +777,9 @@ func (UnimplementedCatalogServer) ReportCheck(context.Context, *ReportCheckReque
 }
 func (UnimplementedCatalogServer) CloseRegistration(context.Context, *CloseRegistrationRequest) (*CloseRegistrationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CloseRegistration not implemented")
+}
+func (UnimplementedCatalogServer) AnswerPing(context.Context, *AnswerPingRequest) (*AnswerPingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AnswerPing not implemented")
 }
 func (UnimplementedCatalogServer) RegisterTtl(context.Context, *RegisterTtlRequest) (*RegisterTtlResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RegisterTtl not implemented")
@@ -1316,6 +1334,24 @@ func _Catalog_CloseRegistration_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Catalog_AnswerPing_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AnswerPingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CatalogServer).AnswerPing(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Catalog_AnswerPing_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CatalogServer).AnswerPing(ctx, req.(*AnswerPingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Catalog_RegisterTtl_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RegisterTtlRequest)
 	if err := dec(in); err != nil {
@@ -1470,6 +1506,10 @@ var Catalog_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CloseRegistration",
 			Handler:    _Catalog_CloseRegistration_Handler,
+		},
+		{
+			MethodName: "AnswerPing",
+			Handler:    _Catalog_AnswerPing_Handler,
 		},
 		{
 			MethodName: "RegisterTtl",

@@ -999,8 +999,15 @@ type StreamRequest struct {
 	ActiveRequests *ActiveRequestReport `protobuf:"bytes,10,opt,name=active_requests,json=activeRequests,proto3" json:"active_requests,omitempty"`
 	// In the first message: if nonzero, the stream has heartbeats. See `Heartbeat`.
 	HeartbeatIntervalMs uint32 `protobuf:"varint,11,opt,name=heartbeat_interval_ms,json=heartbeatIntervalMs,proto3" json:"heartbeat_interval_ms,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Signals for shared penalties. There is no response, and the member ignores invalid ones. Of
+	// those that could raise a penalty, it accepts one a second, in bursts of five.
+	Signals []*InstanceSignal `protobuf:"bytes,12,rep,name=signals,proto3" json:"signals,omitempty"`
+	// If true, the stream gets `penalties` for the services that it watches.
+	WithPenalties bool `protobuf:"varint,13,opt,name=with_penalties,json=withPenalties,proto3" json:"with_penalties,omitempty"`
+	// If true, the client responds to every `ping` for an instance of its session.
+	AnswersPings  bool `protobuf:"varint,14,opt,name=answers_pings,json=answersPings,proto3" json:"answers_pings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StreamRequest) Reset() {
@@ -1110,6 +1117,93 @@ func (x *StreamRequest) GetHeartbeatIntervalMs() uint32 {
 	return 0
 }
 
+func (x *StreamRequest) GetSignals() []*InstanceSignal {
+	if x != nil {
+		return x.Signals
+	}
+	return nil
+}
+
+func (x *StreamRequest) GetWithPenalties() bool {
+	if x != nil {
+		return x.WithPenalties
+	}
+	return false
+}
+
+func (x *StreamRequest) GetAnswersPings() bool {
+	if x != nil {
+		return x.AnswersPings
+	}
+	return false
+}
+
+type InstanceSignal struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	Id      string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// Any client that may read the instance can send:
+	// - overdue: a call to it has waited unusually long. The instance's member pings it.
+	// Only the stream of the instance's session can send:
+	// - responsive: the response to a `ping`.
+	// - failing: its requests have stopped succeeding. It expires unless it is repeated every second.
+	// - recovered: the end of `failing`.
+	Kind          string `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceSignal) Reset() {
+	*x = InstanceSignal{}
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceSignal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceSignal) ProtoMessage() {}
+
+func (x *InstanceSignal) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceSignal.ProtoReflect.Descriptor instead.
+func (*InstanceSignal) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *InstanceSignal) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *InstanceSignal) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *InstanceSignal) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
 type PollInterval struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Service name. Empty for a poll of all services. The suffix `@*` marks a poll that names
@@ -1131,7 +1225,7 @@ type PollInterval struct {
 
 func (x *PollInterval) Reset() {
 	*x = PollInterval{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[15]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1237,7 @@ func (x *PollInterval) String() string {
 func (*PollInterval) ProtoMessage() {}
 
 func (x *PollInterval) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[15]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1250,7 @@ func (x *PollInterval) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollInterval.ProtoReflect.Descriptor instead.
 func (*PollInterval) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{15}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PollInterval) GetService() string {
@@ -1256,7 +1350,7 @@ type StreamOperation struct {
 
 func (x *StreamOperation) Reset() {
 	*x = StreamOperation{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[16]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1362,7 @@ func (x *StreamOperation) String() string {
 func (*StreamOperation) ProtoMessage() {}
 
 func (x *StreamOperation) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[16]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1375,7 @@ func (x *StreamOperation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamOperation.ProtoReflect.Descriptor instead.
 func (*StreamOperation) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{16}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StreamOperation) GetId() uint64 {
@@ -1709,7 +1803,7 @@ type StreamShareRequest struct {
 
 func (x *StreamShareRequest) Reset() {
 	*x = StreamShareRequest{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[17]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1721,7 +1815,7 @@ func (x *StreamShareRequest) String() string {
 func (*StreamShareRequest) ProtoMessage() {}
 
 func (x *StreamShareRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[17]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1734,7 +1828,7 @@ func (x *StreamShareRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamShareRequest.ProtoReflect.Descriptor instead.
 func (*StreamShareRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{17}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StreamShareRequest) GetPath() string {
@@ -1769,7 +1863,7 @@ type StreamShareResponse struct {
 
 func (x *StreamShareResponse) Reset() {
 	*x = StreamShareResponse{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[18]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1781,7 +1875,7 @@ func (x *StreamShareResponse) String() string {
 func (*StreamShareResponse) ProtoMessage() {}
 
 func (x *StreamShareResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[18]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1794,7 +1888,7 @@ func (x *StreamShareResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamShareResponse.ProtoReflect.Descriptor instead.
 func (*StreamShareResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{18}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StreamShareResponse) GetPath() string {
@@ -1834,7 +1928,7 @@ type StreamResponse struct {
 
 func (x *StreamResponse) Reset() {
 	*x = StreamResponse{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[19]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1846,7 +1940,7 @@ func (x *StreamResponse) String() string {
 func (*StreamResponse) ProtoMessage() {}
 
 func (x *StreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[19]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1859,7 +1953,7 @@ func (x *StreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamResponse.ProtoReflect.Descriptor instead.
 func (*StreamResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{19}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StreamResponse) GetItems() []*StreamItem {
@@ -1899,6 +1993,8 @@ type StreamItem struct {
 	//	*StreamItem_MoveTo
 	//	*StreamItem_ReceivingMs
 	//	*StreamItem_Share
+	//	*StreamItem_Penalties
+	//	*StreamItem_Ping
 	Item          isStreamItem_Item `protobuf_oneof:"item"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1906,7 +2002,7 @@ type StreamItem struct {
 
 func (x *StreamItem) Reset() {
 	*x = StreamItem{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[20]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1918,7 +2014,7 @@ func (x *StreamItem) String() string {
 func (*StreamItem) ProtoMessage() {}
 
 func (x *StreamItem) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[20]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1931,7 +2027,7 @@ func (x *StreamItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamItem.ProtoReflect.Descriptor instead.
 func (*StreamItem) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{20}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StreamItem) GetItem() isStreamItem_Item {
@@ -2049,6 +2145,24 @@ func (x *StreamItem) GetShare() *StreamShareResponse {
 	return nil
 }
 
+func (x *StreamItem) GetPenalties() *Penalties {
+	if x != nil {
+		if x, ok := x.Item.(*StreamItem_Penalties); ok {
+			return x.Penalties
+		}
+	}
+	return nil
+}
+
+func (x *StreamItem) GetPing() *InstanceName {
+	if x != nil {
+		if x, ok := x.Item.(*StreamItem_Ping); ok {
+			return x.Ping
+		}
+	}
+	return nil
+}
+
 type isStreamItem_Item interface {
 	isStreamItem_Item()
 }
@@ -2115,6 +2229,17 @@ type StreamItem_Share struct {
 	Share *StreamShareResponse `protobuf:"bytes,12,opt,name=share,proto3,oneof"`
 }
 
+type StreamItem_Penalties struct {
+	// Sent whenever a service's list changes. Every stream starts with empty lists.
+	Penalties *Penalties `protobuf:"bytes,13,opt,name=penalties,proto3,oneof"`
+}
+
+type StreamItem_Ping struct {
+	// A call to this instance of the session is overdue. The instance has a shared penalty from
+	// 250 ms after this message until the client sends the signal `responsive`.
+	Ping *InstanceName `protobuf:"bytes,14,opt,name=ping,proto3,oneof"`
+}
+
 func (*StreamItem_Response) isStreamItem_Item() {}
 
 func (*StreamItem_Watch) isStreamItem_Item() {}
@@ -2139,6 +2264,10 @@ func (*StreamItem_ReceivingMs) isStreamItem_Item() {}
 
 func (*StreamItem_Share) isStreamItem_Item() {}
 
+func (*StreamItem_Penalties) isStreamItem_Item() {}
+
+func (*StreamItem_Ping) isStreamItem_Item() {}
+
 type MemberAddresses struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Client addresses of the members, as HOST:PORT.
@@ -2149,7 +2278,7 @@ type MemberAddresses struct {
 
 func (x *MemberAddresses) Reset() {
 	*x = MemberAddresses{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[21]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2290,7 @@ func (x *MemberAddresses) String() string {
 func (*MemberAddresses) ProtoMessage() {}
 
 func (x *MemberAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[21]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2303,7 @@ func (x *MemberAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberAddresses.ProtoReflect.Descriptor instead.
 func (*MemberAddresses) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{21}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *MemberAddresses) GetAddresses() []string {
@@ -2194,7 +2323,7 @@ type SessionEnded struct {
 
 func (x *SessionEnded) Reset() {
 	*x = SessionEnded{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[22]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2206,7 +2335,7 @@ func (x *SessionEnded) String() string {
 func (*SessionEnded) ProtoMessage() {}
 
 func (x *SessionEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[22]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2219,7 +2348,7 @@ func (x *SessionEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEnded.ProtoReflect.Descriptor instead.
 func (*SessionEnded) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{22}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SessionEnded) GetCause() string {
@@ -2239,7 +2368,7 @@ type StreamWatchResponse struct {
 
 func (x *StreamWatchResponse) Reset() {
 	*x = StreamWatchResponse{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[23]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2251,7 +2380,7 @@ func (x *StreamWatchResponse) String() string {
 func (*StreamWatchResponse) ProtoMessage() {}
 
 func (x *StreamWatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[23]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2264,7 +2393,7 @@ func (x *StreamWatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamWatchResponse.ProtoReflect.Descriptor instead.
 func (*StreamWatchResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{23}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StreamWatchResponse) GetId() uint64 {
@@ -2311,7 +2440,7 @@ type OperationResponse struct {
 
 func (x *OperationResponse) Reset() {
 	*x = OperationResponse{}
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[24]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2452,7 @@ func (x *OperationResponse) String() string {
 func (*OperationResponse) ProtoMessage() {}
 
 func (x *OperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_sessions_proto_msgTypes[24]
+	mi := &file_rollcall_v1_sessions_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2465,7 @@ func (x *OperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationResponse.ProtoReflect.Descriptor instead.
 func (*OperationResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{24}
+	return file_rollcall_v1_sessions_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *OperationResponse) GetId() uint64 {
@@ -2666,7 +2795,7 @@ const file_rollcall_v1_sessions_proto_rawDesc = "" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\"A\n" +
 	"\rAttachRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\fR\x06secret\"\xe4\x03\n" +
+	"\x06secret\x18\x02 \x01(\fR\x06secret\"\xe7\x04\n" +
 	"\rStreamRequest\x12<\n" +
 	"\n" +
 	"operations\x18\x01 \x03(\v2\x1c.rollcall.v1.StreamOperationR\n" +
@@ -2681,7 +2810,14 @@ const file_rollcall_v1_sessions_proto_rawDesc = "" +
 	"\x0foutlives_client\x18\t \x01(\bR\x0eoutlivesClient\x12I\n" +
 	"\x0factive_requests\x18\n" +
 	" \x01(\v2 .rollcall.v1.ActiveRequestReportR\x0eactiveRequests\x122\n" +
-	"\x15heartbeat_interval_ms\x18\v \x01(\rR\x13heartbeatIntervalMs\"\xb2\x01\n" +
+	"\x15heartbeat_interval_ms\x18\v \x01(\rR\x13heartbeatIntervalMs\x125\n" +
+	"\asignals\x18\f \x03(\v2\x1b.rollcall.v1.InstanceSignalR\asignals\x12%\n" +
+	"\x0ewith_penalties\x18\r \x01(\bR\rwithPenalties\x12#\n" +
+	"\ranswers_pings\x18\x0e \x01(\bR\fanswersPings\"N\n" +
+	"\x0eInstanceSignal\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
+	"\x04kind\x18\x03 \x01(\tR\x04kind\"\xb2\x01\n" +
 	"\fPollInterval\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x1f\n" +
 	"\vinterval_ms\x18\x02 \x01(\rR\n" +
@@ -2739,7 +2875,7 @@ const file_rollcall_v1_sessions_proto_rawDesc = "" +
 	"\x0eStreamResponse\x12-\n" +
 	"\x05items\x18\x01 \x03(\v2\x17.rollcall.v1.StreamItemR\x05items\x124\n" +
 	"\theartbeat\x18\x0e \x01(\v2\x16.rollcall.v1.HeartbeatR\theartbeat\x12#\n" +
-	"\rcluster_epoch\x18\x0f \x01(\tR\fclusterEpoch\"\x8d\x04\n" +
+	"\rcluster_epoch\x18\x0f \x01(\tR\fclusterEpoch\"\xf6\x04\n" +
 	"\n" +
 	"StreamItem\x12<\n" +
 	"\bresponse\x18\x01 \x01(\v2\x1e.rollcall.v1.OperationResponseH\x00R\bresponse\x128\n" +
@@ -2754,7 +2890,9 @@ const file_rollcall_v1_sessions_proto_rawDesc = "" +
 	"\amove_to\x18\n" +
 	" \x01(\tH\x00R\x06moveTo\x12#\n" +
 	"\freceiving_ms\x18\v \x01(\rH\x00R\vreceivingMs\x128\n" +
-	"\x05share\x18\f \x01(\v2 .rollcall.v1.StreamShareResponseH\x00R\x05shareB\x06\n" +
+	"\x05share\x18\f \x01(\v2 .rollcall.v1.StreamShareResponseH\x00R\x05share\x126\n" +
+	"\tpenalties\x18\r \x01(\v2\x16.rollcall.v1.PenaltiesH\x00R\tpenalties\x12/\n" +
+	"\x04ping\x18\x0e \x01(\v2\x19.rollcall.v1.InstanceNameH\x00R\x04pingB\x06\n" +
 	"\x04item\"/\n" +
 	"\x0fMemberAddresses\x12\x1c\n" +
 	"\taddresses\x18\x01 \x03(\tR\taddresses\"$\n" +
@@ -2804,7 +2942,7 @@ func file_rollcall_v1_sessions_proto_rawDescGZIP() []byte {
 	return file_rollcall_v1_sessions_proto_rawDescData
 }
 
-var file_rollcall_v1_sessions_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_rollcall_v1_sessions_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_rollcall_v1_sessions_proto_goTypes = []any{
 	(*TouchRequest)(nil),          // 0: rollcall.v1.TouchRequest
 	(*TouchResponse)(nil),         // 1: rollcall.v1.TouchResponse
@@ -2821,128 +2959,134 @@ var file_rollcall_v1_sessions_proto_goTypes = []any{
 	(*RevokeSessionResponse)(nil), // 12: rollcall.v1.RevokeSessionResponse
 	(*AttachRequest)(nil),         // 13: rollcall.v1.AttachRequest
 	(*StreamRequest)(nil),         // 14: rollcall.v1.StreamRequest
-	(*PollInterval)(nil),          // 15: rollcall.v1.PollInterval
-	(*StreamOperation)(nil),       // 16: rollcall.v1.StreamOperation
-	(*StreamShareRequest)(nil),    // 17: rollcall.v1.StreamShareRequest
-	(*StreamShareResponse)(nil),   // 18: rollcall.v1.StreamShareResponse
-	(*StreamResponse)(nil),        // 19: rollcall.v1.StreamResponse
-	(*StreamItem)(nil),            // 20: rollcall.v1.StreamItem
-	(*MemberAddresses)(nil),       // 21: rollcall.v1.MemberAddresses
-	(*SessionEnded)(nil),          // 22: rollcall.v1.SessionEnded
-	(*StreamWatchResponse)(nil),   // 23: rollcall.v1.StreamWatchResponse
-	(*OperationResponse)(nil),     // 24: rollcall.v1.OperationResponse
-	(*RegisterRequest)(nil),       // 25: rollcall.v1.RegisterRequest
-	(*RegisterResponse)(nil),      // 26: rollcall.v1.RegisterResponse
-	(Consistency)(0),              // 27: rollcall.v1.Consistency
-	(*CallReport)(nil),            // 28: rollcall.v1.CallReport
-	(*ActiveRequestReport)(nil),   // 29: rollcall.v1.ActiveRequestReport
-	(*CreateRequest)(nil),         // 30: rollcall.v1.CreateRequest
-	(*SetRequest)(nil),            // 31: rollcall.v1.SetRequest
-	(*DeleteRequest)(nil),         // 32: rollcall.v1.DeleteRequest
-	(*TransactRequest)(nil),       // 33: rollcall.v1.TransactRequest
-	(*GetRequest)(nil),            // 34: rollcall.v1.GetRequest
-	(*ListRequest)(nil),           // 35: rollcall.v1.ListRequest
-	(*UpdateInstanceRequest)(nil), // 36: rollcall.v1.UpdateInstanceRequest
-	(*DeregisterRequest)(nil),     // 37: rollcall.v1.DeregisterRequest
-	(*ServicesRequest)(nil),       // 38: rollcall.v1.ServicesRequest
-	(*InstancesRequest)(nil),      // 39: rollcall.v1.InstancesRequest
-	(*WatchRequest)(nil),          // 40: rollcall.v1.WatchRequest
-	(*GetAclRequest)(nil),         // 41: rollcall.v1.GetAclRequest
-	(*SetAclRequest)(nil),         // 42: rollcall.v1.SetAclRequest
-	(*HistoryRequest)(nil),        // 43: rollcall.v1.HistoryRequest
-	(*AnnounceHostRequest)(nil),   // 44: rollcall.v1.AnnounceHostRequest
-	(*InstanceFilter)(nil),        // 45: rollcall.v1.InstanceFilter
-	(*ShareRequest)(nil),          // 46: rollcall.v1.ShareRequest
-	(*ShareResponse)(nil),         // 47: rollcall.v1.ShareResponse
-	(*Heartbeat)(nil),             // 48: rollcall.v1.Heartbeat
-	(*Stale)(nil),                 // 49: rollcall.v1.Stale
-	(*WatchResponse)(nil),         // 50: rollcall.v1.WatchResponse
-	(*ErrorDetail)(nil),           // 51: rollcall.v1.ErrorDetail
-	(*CreateResponse)(nil),        // 52: rollcall.v1.CreateResponse
-	(*SetResponse)(nil),           // 53: rollcall.v1.SetResponse
-	(*DeleteResponse)(nil),        // 54: rollcall.v1.DeleteResponse
-	(*TransactResponse)(nil),      // 55: rollcall.v1.TransactResponse
-	(*GetResponse)(nil),           // 56: rollcall.v1.GetResponse
-	(*ListResponse)(nil),          // 57: rollcall.v1.ListResponse
-	(*ServicesResponse)(nil),      // 58: rollcall.v1.ServicesResponse
-	(*InstancesResponse)(nil),     // 59: rollcall.v1.InstancesResponse
-	(*GetAclResponse)(nil),        // 60: rollcall.v1.GetAclResponse
-	(*HistoryResponse)(nil),       // 61: rollcall.v1.HistoryResponse
+	(*InstanceSignal)(nil),        // 15: rollcall.v1.InstanceSignal
+	(*PollInterval)(nil),          // 16: rollcall.v1.PollInterval
+	(*StreamOperation)(nil),       // 17: rollcall.v1.StreamOperation
+	(*StreamShareRequest)(nil),    // 18: rollcall.v1.StreamShareRequest
+	(*StreamShareResponse)(nil),   // 19: rollcall.v1.StreamShareResponse
+	(*StreamResponse)(nil),        // 20: rollcall.v1.StreamResponse
+	(*StreamItem)(nil),            // 21: rollcall.v1.StreamItem
+	(*MemberAddresses)(nil),       // 22: rollcall.v1.MemberAddresses
+	(*SessionEnded)(nil),          // 23: rollcall.v1.SessionEnded
+	(*StreamWatchResponse)(nil),   // 24: rollcall.v1.StreamWatchResponse
+	(*OperationResponse)(nil),     // 25: rollcall.v1.OperationResponse
+	(*RegisterRequest)(nil),       // 26: rollcall.v1.RegisterRequest
+	(*RegisterResponse)(nil),      // 27: rollcall.v1.RegisterResponse
+	(Consistency)(0),              // 28: rollcall.v1.Consistency
+	(*CallReport)(nil),            // 29: rollcall.v1.CallReport
+	(*ActiveRequestReport)(nil),   // 30: rollcall.v1.ActiveRequestReport
+	(*CreateRequest)(nil),         // 31: rollcall.v1.CreateRequest
+	(*SetRequest)(nil),            // 32: rollcall.v1.SetRequest
+	(*DeleteRequest)(nil),         // 33: rollcall.v1.DeleteRequest
+	(*TransactRequest)(nil),       // 34: rollcall.v1.TransactRequest
+	(*GetRequest)(nil),            // 35: rollcall.v1.GetRequest
+	(*ListRequest)(nil),           // 36: rollcall.v1.ListRequest
+	(*UpdateInstanceRequest)(nil), // 37: rollcall.v1.UpdateInstanceRequest
+	(*DeregisterRequest)(nil),     // 38: rollcall.v1.DeregisterRequest
+	(*ServicesRequest)(nil),       // 39: rollcall.v1.ServicesRequest
+	(*InstancesRequest)(nil),      // 40: rollcall.v1.InstancesRequest
+	(*WatchRequest)(nil),          // 41: rollcall.v1.WatchRequest
+	(*GetAclRequest)(nil),         // 42: rollcall.v1.GetAclRequest
+	(*SetAclRequest)(nil),         // 43: rollcall.v1.SetAclRequest
+	(*HistoryRequest)(nil),        // 44: rollcall.v1.HistoryRequest
+	(*AnnounceHostRequest)(nil),   // 45: rollcall.v1.AnnounceHostRequest
+	(*InstanceFilter)(nil),        // 46: rollcall.v1.InstanceFilter
+	(*ShareRequest)(nil),          // 47: rollcall.v1.ShareRequest
+	(*ShareResponse)(nil),         // 48: rollcall.v1.ShareResponse
+	(*Heartbeat)(nil),             // 49: rollcall.v1.Heartbeat
+	(*Stale)(nil),                 // 50: rollcall.v1.Stale
+	(*Penalties)(nil),             // 51: rollcall.v1.Penalties
+	(*InstanceName)(nil),          // 52: rollcall.v1.InstanceName
+	(*WatchResponse)(nil),         // 53: rollcall.v1.WatchResponse
+	(*ErrorDetail)(nil),           // 54: rollcall.v1.ErrorDetail
+	(*CreateResponse)(nil),        // 55: rollcall.v1.CreateResponse
+	(*SetResponse)(nil),           // 56: rollcall.v1.SetResponse
+	(*DeleteResponse)(nil),        // 57: rollcall.v1.DeleteResponse
+	(*TransactResponse)(nil),      // 58: rollcall.v1.TransactResponse
+	(*GetResponse)(nil),           // 59: rollcall.v1.GetResponse
+	(*ListResponse)(nil),          // 60: rollcall.v1.ListResponse
+	(*ServicesResponse)(nil),      // 61: rollcall.v1.ServicesResponse
+	(*InstancesResponse)(nil),     // 62: rollcall.v1.InstancesResponse
+	(*GetAclResponse)(nil),        // 63: rollcall.v1.GetAclResponse
+	(*HistoryResponse)(nil),       // 64: rollcall.v1.HistoryResponse
 }
 var file_rollcall_v1_sessions_proto_depIdxs = []int32{
-	25, // 0: rollcall.v1.OpenSessionRequest.register:type_name -> rollcall.v1.RegisterRequest
+	26, // 0: rollcall.v1.OpenSessionRequest.register:type_name -> rollcall.v1.RegisterRequest
 	3,  // 1: rollcall.v1.OpenSessionRequest.delegator:type_name -> rollcall.v1.Delegator
-	26, // 2: rollcall.v1.OpenSessionResponse.register:type_name -> rollcall.v1.RegisterResponse
-	27, // 3: rollcall.v1.ListSessionsRequest.consistency:type_name -> rollcall.v1.Consistency
+	27, // 2: rollcall.v1.OpenSessionResponse.register:type_name -> rollcall.v1.RegisterResponse
+	28, // 3: rollcall.v1.ListSessionsRequest.consistency:type_name -> rollcall.v1.Consistency
 	6,  // 4: rollcall.v1.ListSessionsResponse.sessions:type_name -> rollcall.v1.SessionInfo
-	27, // 5: rollcall.v1.GetSessionRequest.consistency:type_name -> rollcall.v1.Consistency
+	28, // 5: rollcall.v1.GetSessionRequest.consistency:type_name -> rollcall.v1.Consistency
 	6,  // 6: rollcall.v1.GetSessionResponse.session:type_name -> rollcall.v1.SessionInfo
-	16, // 7: rollcall.v1.StreamRequest.operations:type_name -> rollcall.v1.StreamOperation
-	28, // 8: rollcall.v1.StreamRequest.calls:type_name -> rollcall.v1.CallReport
-	15, // 9: rollcall.v1.StreamRequest.polls:type_name -> rollcall.v1.PollInterval
-	29, // 10: rollcall.v1.StreamRequest.active_requests:type_name -> rollcall.v1.ActiveRequestReport
-	2,  // 11: rollcall.v1.StreamOperation.open:type_name -> rollcall.v1.OpenSessionRequest
-	13, // 12: rollcall.v1.StreamOperation.attach:type_name -> rollcall.v1.AttachRequest
-	5,  // 13: rollcall.v1.StreamOperation.close:type_name -> rollcall.v1.CloseSessionRequest
-	30, // 14: rollcall.v1.StreamOperation.create:type_name -> rollcall.v1.CreateRequest
-	31, // 15: rollcall.v1.StreamOperation.set:type_name -> rollcall.v1.SetRequest
-	32, // 16: rollcall.v1.StreamOperation.delete:type_name -> rollcall.v1.DeleteRequest
-	33, // 17: rollcall.v1.StreamOperation.transact:type_name -> rollcall.v1.TransactRequest
-	34, // 18: rollcall.v1.StreamOperation.get:type_name -> rollcall.v1.GetRequest
-	35, // 19: rollcall.v1.StreamOperation.list:type_name -> rollcall.v1.ListRequest
-	25, // 20: rollcall.v1.StreamOperation.register:type_name -> rollcall.v1.RegisterRequest
-	36, // 21: rollcall.v1.StreamOperation.update_instance:type_name -> rollcall.v1.UpdateInstanceRequest
-	37, // 22: rollcall.v1.StreamOperation.deregister:type_name -> rollcall.v1.DeregisterRequest
-	38, // 23: rollcall.v1.StreamOperation.services:type_name -> rollcall.v1.ServicesRequest
-	39, // 24: rollcall.v1.StreamOperation.instances:type_name -> rollcall.v1.InstancesRequest
-	40, // 25: rollcall.v1.StreamOperation.watch:type_name -> rollcall.v1.WatchRequest
-	41, // 26: rollcall.v1.StreamOperation.get_acl:type_name -> rollcall.v1.GetAclRequest
-	42, // 27: rollcall.v1.StreamOperation.set_acl:type_name -> rollcall.v1.SetAclRequest
-	43, // 28: rollcall.v1.StreamOperation.history:type_name -> rollcall.v1.HistoryRequest
-	9,  // 29: rollcall.v1.StreamOperation.get_session:type_name -> rollcall.v1.GetSessionRequest
-	44, // 30: rollcall.v1.StreamOperation.announce_host:type_name -> rollcall.v1.AnnounceHostRequest
-	17, // 31: rollcall.v1.StreamOperation.share:type_name -> rollcall.v1.StreamShareRequest
-	45, // 32: rollcall.v1.StreamOperation.watch_filter:type_name -> rollcall.v1.InstanceFilter
-	46, // 33: rollcall.v1.StreamShareRequest.request:type_name -> rollcall.v1.ShareRequest
-	47, // 34: rollcall.v1.StreamShareResponse.response:type_name -> rollcall.v1.ShareResponse
-	20, // 35: rollcall.v1.StreamResponse.items:type_name -> rollcall.v1.StreamItem
-	48, // 36: rollcall.v1.StreamResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
-	24, // 37: rollcall.v1.StreamItem.response:type_name -> rollcall.v1.OperationResponse
-	23, // 38: rollcall.v1.StreamItem.watch:type_name -> rollcall.v1.StreamWatchResponse
-	49, // 39: rollcall.v1.StreamItem.stale:type_name -> rollcall.v1.Stale
-	22, // 40: rollcall.v1.StreamItem.ended:type_name -> rollcall.v1.SessionEnded
-	21, // 41: rollcall.v1.StreamItem.members:type_name -> rollcall.v1.MemberAddresses
-	18, // 42: rollcall.v1.StreamItem.share:type_name -> rollcall.v1.StreamShareResponse
-	50, // 43: rollcall.v1.StreamWatchResponse.response:type_name -> rollcall.v1.WatchResponse
-	51, // 44: rollcall.v1.OperationResponse.error:type_name -> rollcall.v1.ErrorDetail
-	4,  // 45: rollcall.v1.OperationResponse.open:type_name -> rollcall.v1.OpenSessionResponse
-	52, // 46: rollcall.v1.OperationResponse.create:type_name -> rollcall.v1.CreateResponse
-	53, // 47: rollcall.v1.OperationResponse.set:type_name -> rollcall.v1.SetResponse
-	54, // 48: rollcall.v1.OperationResponse.delete:type_name -> rollcall.v1.DeleteResponse
-	55, // 49: rollcall.v1.OperationResponse.transact:type_name -> rollcall.v1.TransactResponse
-	56, // 50: rollcall.v1.OperationResponse.get:type_name -> rollcall.v1.GetResponse
-	57, // 51: rollcall.v1.OperationResponse.list:type_name -> rollcall.v1.ListResponse
-	26, // 52: rollcall.v1.OperationResponse.register:type_name -> rollcall.v1.RegisterResponse
-	58, // 53: rollcall.v1.OperationResponse.services:type_name -> rollcall.v1.ServicesResponse
-	59, // 54: rollcall.v1.OperationResponse.instances:type_name -> rollcall.v1.InstancesResponse
-	60, // 55: rollcall.v1.OperationResponse.get_acl:type_name -> rollcall.v1.GetAclResponse
-	61, // 56: rollcall.v1.OperationResponse.history:type_name -> rollcall.v1.HistoryResponse
-	10, // 57: rollcall.v1.OperationResponse.get_session:type_name -> rollcall.v1.GetSessionResponse
-	7,  // 58: rollcall.v1.Sessions.List:input_type -> rollcall.v1.ListSessionsRequest
-	9,  // 59: rollcall.v1.Sessions.Get:input_type -> rollcall.v1.GetSessionRequest
-	11, // 60: rollcall.v1.Sessions.Revoke:input_type -> rollcall.v1.RevokeSessionRequest
-	14, // 61: rollcall.v1.Sessions.Stream:input_type -> rollcall.v1.StreamRequest
-	0,  // 62: rollcall.v1.Sessions.Touch:input_type -> rollcall.v1.TouchRequest
-	8,  // 63: rollcall.v1.Sessions.List:output_type -> rollcall.v1.ListSessionsResponse
-	10, // 64: rollcall.v1.Sessions.Get:output_type -> rollcall.v1.GetSessionResponse
-	12, // 65: rollcall.v1.Sessions.Revoke:output_type -> rollcall.v1.RevokeSessionResponse
-	19, // 66: rollcall.v1.Sessions.Stream:output_type -> rollcall.v1.StreamResponse
-	1,  // 67: rollcall.v1.Sessions.Touch:output_type -> rollcall.v1.TouchResponse
-	63, // [63:68] is the sub-list for method output_type
-	58, // [58:63] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	17, // 7: rollcall.v1.StreamRequest.operations:type_name -> rollcall.v1.StreamOperation
+	29, // 8: rollcall.v1.StreamRequest.calls:type_name -> rollcall.v1.CallReport
+	16, // 9: rollcall.v1.StreamRequest.polls:type_name -> rollcall.v1.PollInterval
+	30, // 10: rollcall.v1.StreamRequest.active_requests:type_name -> rollcall.v1.ActiveRequestReport
+	15, // 11: rollcall.v1.StreamRequest.signals:type_name -> rollcall.v1.InstanceSignal
+	2,  // 12: rollcall.v1.StreamOperation.open:type_name -> rollcall.v1.OpenSessionRequest
+	13, // 13: rollcall.v1.StreamOperation.attach:type_name -> rollcall.v1.AttachRequest
+	5,  // 14: rollcall.v1.StreamOperation.close:type_name -> rollcall.v1.CloseSessionRequest
+	31, // 15: rollcall.v1.StreamOperation.create:type_name -> rollcall.v1.CreateRequest
+	32, // 16: rollcall.v1.StreamOperation.set:type_name -> rollcall.v1.SetRequest
+	33, // 17: rollcall.v1.StreamOperation.delete:type_name -> rollcall.v1.DeleteRequest
+	34, // 18: rollcall.v1.StreamOperation.transact:type_name -> rollcall.v1.TransactRequest
+	35, // 19: rollcall.v1.StreamOperation.get:type_name -> rollcall.v1.GetRequest
+	36, // 20: rollcall.v1.StreamOperation.list:type_name -> rollcall.v1.ListRequest
+	26, // 21: rollcall.v1.StreamOperation.register:type_name -> rollcall.v1.RegisterRequest
+	37, // 22: rollcall.v1.StreamOperation.update_instance:type_name -> rollcall.v1.UpdateInstanceRequest
+	38, // 23: rollcall.v1.StreamOperation.deregister:type_name -> rollcall.v1.DeregisterRequest
+	39, // 24: rollcall.v1.StreamOperation.services:type_name -> rollcall.v1.ServicesRequest
+	40, // 25: rollcall.v1.StreamOperation.instances:type_name -> rollcall.v1.InstancesRequest
+	41, // 26: rollcall.v1.StreamOperation.watch:type_name -> rollcall.v1.WatchRequest
+	42, // 27: rollcall.v1.StreamOperation.get_acl:type_name -> rollcall.v1.GetAclRequest
+	43, // 28: rollcall.v1.StreamOperation.set_acl:type_name -> rollcall.v1.SetAclRequest
+	44, // 29: rollcall.v1.StreamOperation.history:type_name -> rollcall.v1.HistoryRequest
+	9,  // 30: rollcall.v1.StreamOperation.get_session:type_name -> rollcall.v1.GetSessionRequest
+	45, // 31: rollcall.v1.StreamOperation.announce_host:type_name -> rollcall.v1.AnnounceHostRequest
+	18, // 32: rollcall.v1.StreamOperation.share:type_name -> rollcall.v1.StreamShareRequest
+	46, // 33: rollcall.v1.StreamOperation.watch_filter:type_name -> rollcall.v1.InstanceFilter
+	47, // 34: rollcall.v1.StreamShareRequest.request:type_name -> rollcall.v1.ShareRequest
+	48, // 35: rollcall.v1.StreamShareResponse.response:type_name -> rollcall.v1.ShareResponse
+	21, // 36: rollcall.v1.StreamResponse.items:type_name -> rollcall.v1.StreamItem
+	49, // 37: rollcall.v1.StreamResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
+	25, // 38: rollcall.v1.StreamItem.response:type_name -> rollcall.v1.OperationResponse
+	24, // 39: rollcall.v1.StreamItem.watch:type_name -> rollcall.v1.StreamWatchResponse
+	50, // 40: rollcall.v1.StreamItem.stale:type_name -> rollcall.v1.Stale
+	23, // 41: rollcall.v1.StreamItem.ended:type_name -> rollcall.v1.SessionEnded
+	22, // 42: rollcall.v1.StreamItem.members:type_name -> rollcall.v1.MemberAddresses
+	19, // 43: rollcall.v1.StreamItem.share:type_name -> rollcall.v1.StreamShareResponse
+	51, // 44: rollcall.v1.StreamItem.penalties:type_name -> rollcall.v1.Penalties
+	52, // 45: rollcall.v1.StreamItem.ping:type_name -> rollcall.v1.InstanceName
+	53, // 46: rollcall.v1.StreamWatchResponse.response:type_name -> rollcall.v1.WatchResponse
+	54, // 47: rollcall.v1.OperationResponse.error:type_name -> rollcall.v1.ErrorDetail
+	4,  // 48: rollcall.v1.OperationResponse.open:type_name -> rollcall.v1.OpenSessionResponse
+	55, // 49: rollcall.v1.OperationResponse.create:type_name -> rollcall.v1.CreateResponse
+	56, // 50: rollcall.v1.OperationResponse.set:type_name -> rollcall.v1.SetResponse
+	57, // 51: rollcall.v1.OperationResponse.delete:type_name -> rollcall.v1.DeleteResponse
+	58, // 52: rollcall.v1.OperationResponse.transact:type_name -> rollcall.v1.TransactResponse
+	59, // 53: rollcall.v1.OperationResponse.get:type_name -> rollcall.v1.GetResponse
+	60, // 54: rollcall.v1.OperationResponse.list:type_name -> rollcall.v1.ListResponse
+	27, // 55: rollcall.v1.OperationResponse.register:type_name -> rollcall.v1.RegisterResponse
+	61, // 56: rollcall.v1.OperationResponse.services:type_name -> rollcall.v1.ServicesResponse
+	62, // 57: rollcall.v1.OperationResponse.instances:type_name -> rollcall.v1.InstancesResponse
+	63, // 58: rollcall.v1.OperationResponse.get_acl:type_name -> rollcall.v1.GetAclResponse
+	64, // 59: rollcall.v1.OperationResponse.history:type_name -> rollcall.v1.HistoryResponse
+	10, // 60: rollcall.v1.OperationResponse.get_session:type_name -> rollcall.v1.GetSessionResponse
+	7,  // 61: rollcall.v1.Sessions.List:input_type -> rollcall.v1.ListSessionsRequest
+	9,  // 62: rollcall.v1.Sessions.Get:input_type -> rollcall.v1.GetSessionRequest
+	11, // 63: rollcall.v1.Sessions.Revoke:input_type -> rollcall.v1.RevokeSessionRequest
+	14, // 64: rollcall.v1.Sessions.Stream:input_type -> rollcall.v1.StreamRequest
+	0,  // 65: rollcall.v1.Sessions.Touch:input_type -> rollcall.v1.TouchRequest
+	8,  // 66: rollcall.v1.Sessions.List:output_type -> rollcall.v1.ListSessionsResponse
+	10, // 67: rollcall.v1.Sessions.Get:output_type -> rollcall.v1.GetSessionResponse
+	12, // 68: rollcall.v1.Sessions.Revoke:output_type -> rollcall.v1.RevokeSessionResponse
+	20, // 69: rollcall.v1.Sessions.Stream:output_type -> rollcall.v1.StreamResponse
+	1,  // 70: rollcall.v1.Sessions.Touch:output_type -> rollcall.v1.TouchResponse
+	66, // [66:71] is the sub-list for method output_type
+	61, // [61:66] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_rollcall_v1_sessions_proto_init() }
@@ -2955,7 +3099,7 @@ func file_rollcall_v1_sessions_proto_init() {
 	file_rollcall_v1_errors_proto_init()
 	file_rollcall_v1_traffic_proto_init()
 	file_rollcall_v1_tree_proto_init()
-	file_rollcall_v1_sessions_proto_msgTypes[16].OneofWrappers = []any{
+	file_rollcall_v1_sessions_proto_msgTypes[17].OneofWrappers = []any{
 		(*StreamOperation_Open)(nil),
 		(*StreamOperation_Attach)(nil),
 		(*StreamOperation_Close)(nil),
@@ -2980,7 +3124,7 @@ func file_rollcall_v1_sessions_proto_init() {
 		(*StreamOperation_AnnounceHost)(nil),
 		(*StreamOperation_Share)(nil),
 	}
-	file_rollcall_v1_sessions_proto_msgTypes[20].OneofWrappers = []any{
+	file_rollcall_v1_sessions_proto_msgTypes[21].OneofWrappers = []any{
 		(*StreamItem_Response)(nil),
 		(*StreamItem_Watch)(nil),
 		(*StreamItem_Touched)(nil),
@@ -2993,8 +3137,10 @@ func file_rollcall_v1_sessions_proto_init() {
 		(*StreamItem_MoveTo)(nil),
 		(*StreamItem_ReceivingMs)(nil),
 		(*StreamItem_Share)(nil),
+		(*StreamItem_Penalties)(nil),
+		(*StreamItem_Ping)(nil),
 	}
-	file_rollcall_v1_sessions_proto_msgTypes[24].OneofWrappers = []any{
+	file_rollcall_v1_sessions_proto_msgTypes[25].OneofWrappers = []any{
 		(*OperationResponse_Error)(nil),
 		(*OperationResponse_Open)(nil),
 		(*OperationResponse_Create)(nil),
@@ -3017,7 +3163,7 @@ func file_rollcall_v1_sessions_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rollcall_v1_sessions_proto_rawDesc), len(file_rollcall_v1_sessions_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

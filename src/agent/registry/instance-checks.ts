@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import {
   addJitter,
   type Check,
+  joinRuns,
   runCheck,
   runPeriodically,
 } from '../../common/health/check-loop.js';
@@ -42,6 +43,8 @@ interface RunningCheck {
   current: HealthCheck;
   /** It outlasts a recheck, which restarts the schedule. */
   streak?: ResultStreak | undefined;
+  /** For a default probe: runs it outside its schedule, or joins the current run. */
+  runNow?: () => Promise<void>;
   ttl?: Timer | undefined;
   deregistration?: Timer | undefined;
 }
@@ -89,6 +92,11 @@ export class InstanceChecks {
     }
   }
 
+  /** Runs the default probe now, if there is one. Other checks count their runs. */
+  async runDefaultProbe(): Promise<void> {
+    for (const { runNow } of this.#running.values()) if (runNow !== undefined) return runNow();
+  }
+
   stop(): void {
     for (const id of this.#running.keys()) this.#stopCheck(id);
   }
@@ -125,7 +133,7 @@ export class InstanceChecks {
     const memory: ProbeMemory = {};
     let reusedCheck: Check | undefined;
     let couldRun = true;
-    const run = async (): Promise<void> => {
+    const run = joinRuns(async () => {
       try {
         const check = reusedCheck ?? (await this.#deps.loadCheck(probe, memory));
         const result = await runCheck(check, probe.timeoutMs, signal, this.#deps.checkTimers);
@@ -144,7 +152,8 @@ export class InstanceChecks {
         if (couldRun && !signal.aborted) this.#deps.onSkipped(id, error as Error);
         couldRun = false;
       }
-    };
+    });
+    if (isDefault) running.runNow = run;
     const getIntervalMs = () => (isDefault ? this.#spread(probe.intervalMs) : probe.intervalMs);
     return runPeriodically(run, { time: this.#deps.time, getIntervalMs }, signal);
   }

@@ -322,6 +322,7 @@ export class InstanceTable {
   async #watchRegistration(entry: Entry): Promise<void> {
     entry.registration = await entry.pendingRegistration;
     entry.registration?.onRecheck((revision) => entry.checks.recheck(revision));
+    entry.registration?.onPing(() => entry.checks.runDefaultProbe());
     for await (const { state, error } of entry.registration?.states() ?? []) {
       this.#applyRefusedHostChecks(entry);
       if (state === 'REPLACED' || state === 'REGISTERED')

@@ -205,6 +205,10 @@ function describeServiceTraffic(service: string, all: readonly InstanceExplanati
       const ids = listNames(others.map(({ id }) => id));
       return [`${verdict}${ids && ` The same applies to ${ids}.`}`, `  ${hint}`];
     }),
+    ...all
+      .filter(({ penalty }) => penalty !== undefined)
+      .slice(0, LISTED_MAX)
+      .flatMap((avoided) => toTrafficSentences(`${service}/${avoided.id}`, avoided)),
     ...(omitted.length === 0 ? [] : [`Other causes apply to ${listNames(omitted)}.`]),
   ];
 }

@@ -127,7 +127,11 @@ const createTrafficMethods: AdminMethodsFactory<'explain' | 'suspects' | 'dropSu
       const request = { service, id, after, ...rpc.readOptions(options) };
       return rpc.read(services.Catalog.Explain, request, options);
     });
-    return pages.flatMap((page) => page.instances as InstanceExplanation[]);
+    return pages
+      .flatMap((page) => page.instances)
+      .map(
+        ({ penalty, ...rest }) => ({ ...rest, ...(penalty && { penalty }) }) as InstanceExplanation,
+      );
   },
   async suspects(service, options = {}) {
     checkOptions('admin read', options);

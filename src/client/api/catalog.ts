@@ -318,6 +318,12 @@ export interface Registration extends AsyncDisposable {
    * @internal
    */
   onRecheck(listener: (revision: number) => void): void;
+  /**
+   * Delays the response to each ping of the member until `probe` resolves, for a server in another
+   * process. It must not reject.
+   * @internal
+   */
+  onPing(probe: () => Promise<unknown>): void;
   /** Returns a plain-data snapshot of the registration, for logs and tests. */
   describe(): RegistrationDescription;
 }

@@ -1,8 +1,10 @@
 /**
  * Power of two choices (P2C) policies. They sample two instances by weight and pick the better one,
- * by in-flight requests or by latency. A failure penalty counts as one in-flight request.
+ * by in-flight requests or by latency. A failure penalty, the caller's own or a shared one, counts
+ * as one in-flight request.
  */
 
+import { PENALTY_INSTANCES_MIN } from '../../common/model/shared-penalty.js';
 import type { Load } from './load-tracker.js';
 import type { Picker, Policy, PolicyOptions, WeightedEndpoint } from './policy-interfaces.js';
 import { type Exclusion, getExclusion, WeightedSampler } from './weighted-sampling.js';
@@ -12,18 +14,24 @@ import { type Exclusion, getExclusion, WeightedSampler } from './weighted-sampli
  * in-flight requests relative to its weight. It balances almost optimally in constant time, and
  * avoids herding when all clients see the same list.
  */
-export function createP2c({ random, nowMs }: PolicyOptions): Policy {
+export function createP2c(options: PolicyOptions): Policy {
   return {
-    createPicker: (endpoints) => createP2cPicker(new WeightedSampler(endpoints, random), nowMs),
+    createPicker: (endpoints) =>
+      createP2cPicker(new WeightedSampler(endpoints, options.random), options),
   };
 }
 
 /**
- * Returns 1 if the endpoint has a failure penalty, and otherwise 0. Each call uses up one of the
- * penalty's comparisons. The clock is read only if the endpoint's last call failed.
+ * Returns a function that yields 1 if an endpoint has a penalty, and otherwise 0. Each call uses up
+ * one of the penalty's comparisons. The clock is read only if the endpoint's last call failed.
  */
-function applyFailurePenalty({ instance, load }: WeightedEndpoint, now: () => number): number {
-  return load.failurePenalty?.tryApply(instance, now()) ? 1 : 0;
+function createPenaltyCounter(
+  { endpoints }: WeightedSampler,
+  { nowMs, hasSharedPenalty }: PolicyOptions,
+): (endpoint: WeightedEndpoint) => number {
+  const hasShared = endpoints.length >= PENALTY_INSTANCES_MIN ? hasSharedPenalty : undefined;
+  return ({ instance, load }) =>
+    load.failurePenalty?.tryApply(instance, nowMs()) || hasShared?.(instance.id) ? 1 : 0;
 }
 
 /** A ratio of latencies that equal servers rarely reach by chance. */
@@ -34,10 +42,11 @@ function isMuchSlower({ latency }: Load, other: Load): boolean {
   return latency.valueAt(-Infinity) > SLOWER_FACTOR * other.latency.valueAt(-Infinity);
 }
 
-function createP2cPicker(sampler: WeightedSampler, now: () => number): Picker {
+function createP2cPicker(sampler: WeightedSampler, options: PolicyOptions): Picker {
   const { endpoints } = sampler;
+  const applyPenalty = createPenaltyCounter(sampler, options);
   const countRequests = (index: number): number =>
-    endpoints[index]!.load.active + applyFailurePenalty(endpoints[index]!, now);
+    endpoints[index]!.load.active + applyPenalty(endpoints[index]!);
   /**
    * Samples two endpoints by weight and returns the index of the less loaded one. If the first has
    * no requests in flight, it wins immediately, so a caller whose calls do not overlap spreads them
@@ -102,11 +111,11 @@ const FORCE_EVERY = 200;
  * so a new instance is probed quickly with a single request. An instance that has not been picked
  * for a second is occasionally picked anyway (go-zero's forced pick).
  */
-export function createP2cEwma({ random, nowMs }: PolicyOptions): Policy {
+export function createP2cEwma(options: PolicyOptions): Policy {
   const pickHistory = new PickHistory();
   return {
     createPicker: (endpoints) =>
-      createP2cEwmaPicker(new WeightedSampler(endpoints, random), pickHistory, nowMs),
+      createP2cEwmaPicker(new WeightedSampler(endpoints, options.random), pickHistory, options),
   };
 }
 
@@ -142,16 +151,17 @@ class PickHistory {
 function createP2cEwmaPicker(
   sampler: WeightedSampler,
   pickHistory: PickHistory,
-  now: () => number,
+  options: PolicyOptions,
 ): Picker {
   const { endpoints } = sampler;
+  const applyPenalty = createPenaltyCounter(sampler, options);
   const lastPicks = endpoints.map((endpoint) => pickHistory.getLastPick(endpoint));
   /**
    * Returns an endpoint's cost in one comparison. With a failure penalty, it counts as no faster
    * than the other endpoint, because its average decays toward zero while its calls fail quickly.
    */
   const computeCost = (endpoint: WeightedEndpoint, ownMs: number, otherMs: number): number => {
-    const penalty = applyFailurePenalty(endpoint, now);
+    const penalty = applyPenalty(endpoint);
     const latencyMs = penalty > 0 && otherMs > ownMs ? otherMs : ownMs;
     const count = endpoint.load.active + penalty;
     if (Number.isNaN(latencyMs)) return count <= 0 ? 0 : UNKNOWN_COST * (count + 1);
@@ -162,7 +172,7 @@ function createP2cEwmaPicker(
    * for a latency remeasurement. `factor` multiplies the second endpoint's cost.
    */
   const choose = (firstIndex: number, secondIndex: number, factor: number): WeightedEndpoint => {
-    const nowMs = now();
+    const nowMs = options.nowMs();
     const first = endpoints[firstIndex]!;
     const second = endpoints[secondIndex]!;
     const firstMs = first.load.latency.valueAt(nowMs);

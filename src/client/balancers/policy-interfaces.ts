@@ -48,6 +48,8 @@ export interface PolicyOptions {
   readonly nowMs: () => number;
   /** Maximum load of an instance as a percentage of the mean load, or Infinity for no bound. */
   readonly boundedLoad: number;
+  /** Returns whether the instance with this ID has a shared penalty in one comparison. */
+  readonly hasSharedPenalty?: ((id: string) => boolean) | undefined;
 }
 
 export type PolicyFactory = (options: PolicyOptions) => Policy;

@@ -15,6 +15,7 @@ import type { Time } from '../../common/lib/environment.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import type { Delegator } from '../../common/model/session.js';
+import type { InstanceSignal } from '../../common/model/shared-penalty.js';
 import { fromErrorDetail, wasNotApplied } from '../../common/rpc/error-conversion.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import type { CallOptions, ClientLogger } from '../types.js';
@@ -114,6 +115,10 @@ export class Connection {
   #pendingSessionEnd: RollcallError | undefined;
   /** If true, `close` leaves the session open. */
   isDetached = false;
+  /** The IDs of the instances with a shared penalty by service, as sent on the current stream. */
+  readonly penalties = new Map<string, ReadonlySet<string>>();
+  /** Receives the member's pings for the instances of the session. */
+  onPing: ((instance: wire.InstanceName) => void) | undefined;
 
   constructor(options: ConnectionOptions) {
     const { clientState, time, session, label, delegator, entropy, log } = options;
@@ -226,6 +231,11 @@ export class Connection {
     this.#stream.send({ operations: [], activeRequests: { instances } });
   }
 
+  /** Sends a signal for a shared penalty, or drops it if there is no `writableStream`. */
+  sendSignal(signal: InstanceSignal): void {
+    if (this.writableStream) this.#stream.send({ operations: [], signals: [signal] });
+  }
+
   describe() {
     const session = this.sessionManager.describe(
       this.#time.nowMs(),
@@ -331,8 +341,12 @@ export class Connection {
         touch,
         ...(bookmarkOnTouch && { bookmarkOnTouch }),
         ...(outlivesClient && { outlivesClient }),
+        ...(this.onPing && operations.length > 0 && { answersPings: true }),
         // A client that only watches has no session that could carry its label.
-        ...(operations.some(({ watch }) => watch !== undefined) && { label: this.#options.label }),
+        ...(operations.some(({ watch }) => watch !== undefined) && {
+          label: this.#options.label,
+          withPenalties: true,
+        }),
       });
     }
   }
@@ -410,9 +424,16 @@ export class Connection {
     else if (stale !== undefined) this.watches.onStale(stale.ageMs);
     else if (ended !== undefined) this.#onSessionEnded(ended.cause);
     else if (item.share !== undefined) this.shares.onItem(item.share);
+    else if (item.ping !== undefined) this.onPing?.(item.ping);
+    else if (item.penalties !== undefined) this.#onPenalties(item.penalties);
     if (response?.watching === true) this.watches.stopUnlessAdopted(response.id);
     if (this.#pendingSessionEnd !== undefined && this.#outbox.areWritesResolved)
       this.#loseSession(this.#pendingSessionEnd);
+  }
+
+  #onPenalties({ service, ids }: wire.Penalties): void {
+    if (ids.length === 0) this.penalties.delete(service);
+    else this.penalties.set(service, new Set(ids));
   }
 
   #onResponse(response: wire.OperationResponse): void {
@@ -581,6 +602,7 @@ export class Connection {
     this.#outbox.rewind();
     this.watches.onDetached();
     this.shares.onDetached();
+    this.penalties.clear();
     this.sessionManager.onDetached(this.#time.nowMs());
   }
 

@@ -35,6 +35,7 @@ import { LoadBalancer } from './load-balancer.js';
 import { OverdueListWait } from './overdue-list-wait.js';
 import { type RunFunction, runWithRetries } from './retrying-call.js';
 import { ServiceCache, type ServiceCacheDeps } from './service-cache.js';
+import type { PenaltySource } from './shared-penalties.js';
 
 export interface DiscoveryDeps extends ServiceCacheDeps {
   readonly random: Random;
@@ -43,6 +44,7 @@ export interface DiscoveryDeps extends ServiceCacheDeps {
   readonly getSubsetSeed: () => number;
   readonly calls: Pick<CallStatsReporter, 'track' | 'reportSoon'>;
   readonly activeRequests: Pick<ActiveRequestReporter, 'track'>;
+  readonly penalties?: PenaltySource | undefined;
   onClosed(discovery: api.Discovery): void;
   /** Returns whether large data is arriving, which may include the first list. */
   isLoading(): boolean;
@@ -72,7 +74,7 @@ export class ServiceDiscovery implements api.Discovery {
     this.service = service;
     this.#deps = deps;
     this.#options = options;
-    const { time, random, zone, getSubsetSeed, calls } = deps;
+    const { time, random, zone, getSubsetSeed, calls, penalties } = deps;
     const onHealthEvent = (event: api.HealthEvent): void => this.#onHealth(event);
     const config = resolveBalancingConfig(options, UNSET_SETTINGS, zone);
     const trackCalls = (entry: Omit<CallStatsEntry, 'service'>): void =>
@@ -86,6 +88,11 @@ export class ServiceDiscovery implements api.Discovery {
       onHealthEvent,
       trackCalls,
       onNewVersionFailure,
+      penalties: penalties && {
+        // The end of a penalty would not arrive while the list is stale.
+        isPenalized: (id: string) => penalties.isPenalized(id) && this.#cache.state === 'LIVE',
+        reportOverdue: penalties.reportOverdue,
+      },
     };
     this.#balancer = new LoadBalancer(balancerDeps, config);
     const cacheOptions = { ...options, service };

@@ -12,6 +12,7 @@ import { route } from '../../common/catalog/routing.js';
 import {
   getNamedSide,
   isAssignedToNewVersion,
+  isCanary,
   isNewVersion,
 } from '../../common/catalog/traffic-split.js';
 import { LruCache } from '../../common/lib/collections/lru-cache.js';
@@ -47,6 +48,7 @@ import { RetryBudget } from '../health/retry-budget.js';
 import type * as api from '../types.js';
 import type { CallStatsEntry } from './call-stats-reporter.js';
 import { CandidateList } from './candidate-list.js';
+import { type PenaltySource, SharedPenalties } from './shared-penalties.js';
 
 export interface LoadBalancerDeps {
   readonly service: string;
@@ -65,6 +67,7 @@ export interface LoadBalancerDeps {
   trackCalls(entry: Omit<CallStatsEntry, 'service'>): void;
   /** Called when a call to the new version of a traffic split fails. */
   onNewVersionFailure(): void;
+  readonly penalties?: PenaltySource | undefined;
 }
 
 /**
@@ -113,6 +116,7 @@ export class LoadBalancer {
   readonly #candidates = new CandidateList();
   readonly #health: HealthTracker;
   readonly #abortThreshold = new AbortThreshold();
+  readonly #sharedPenalties: SharedPenalties | undefined;
   /**
    * IDs of the instances excluded through `Discovery.avoid`, each with its number of active
    * handles.
@@ -138,7 +142,9 @@ export class LoadBalancer {
     this.calls = new CallListeners(deps.service);
     this.#deps = deps;
     this.#config = config;
-    const { time, random } = deps;
+    const { time, random, penalties: source } = deps;
+    this.#sharedPenalties =
+      source && new SharedPenalties({ time, random, source, threshold: this.#abortThreshold });
     this.#health = new HealthTracker(config, random, (change) => this.#emitHealthEvent(change));
     this.#budget = new RetryBudget(config.retry ?? NO_RETRY);
     this.#timer = new DeadlineTimer(time, () => this.#onTimer());
@@ -300,6 +306,7 @@ export class LoadBalancer {
   onCallEnded(outcome: CallOutcome): void {
     const { pick, result, latencyMs, elapsedMs, nowMs } = outcome;
     const { load, instance } = pick;
+    this.#sharedPenalties?.onResponse(instance.id);
     const isSlower = !(latencyMs < load.latency.valueAt(nowMs));
     const healthResult = result === 'client_error' ? 'ok' : result;
     if (healthResult === 'ok' || (healthResult === 'error' && isSlower))
@@ -315,18 +322,18 @@ export class LoadBalancer {
     this.calls.onCallEnded(outcome);
   }
 
-  /**
-   * A canary gets no failure penalty, because a rollout judges it by its failed calls. Callers would
-   * avoid one dead server among many so well that the versions look alike.
-   */
   #needsPenalty(instance: Instance): boolean {
     const split = instance.region === undefined ? this.#split : undefined;
-    const isCanary = split !== undefined && split.weight < 100 && isNewVersion(instance, split);
-    return !isCanary && this.#health.hasUnusualErrors(instance.id);
+    return !isCanary(instance, split) && this.#health.hasUnusualErrors(instance.id);
+  }
+
+  onCallStarted({ instance }: WeightedEndpoint, nowMs: number): void {
+    this.#sharedPenalties?.onCallStarted(instance.id, nowMs);
   }
 
   /** Counts a request that is past its response headers, so that open streams block no calls. */
-  countResponding({ load }: WeightedEndpoint, change: 1 | -1): void {
+  countResponding({ instance, load }: WeightedEndpoint, change: 1 | -1): void {
+    this.#sharedPenalties?.onResponse(instance.id);
     load.responding += change;
     this.#health.respondingCount += change;
   }
@@ -384,6 +391,7 @@ export class LoadBalancer {
   close(): void {
     this.#isClosed = true;
     this.#timer.stop();
+    this.#sharedPenalties?.close();
     this.calls.close();
   }
 
@@ -523,7 +531,13 @@ export class LoadBalancer {
   #createPolicy(): Policy {
     const { random, time } = this.#deps;
     const { policy, boundedLoad } = this.#config;
-    return createPolicy(policy, { random, nowMs: () => time.nowMs(), boundedLoad });
+    const hasSharedPenalty = this.#sharedPenalties?.applies;
+    return createPolicy(policy, {
+      random,
+      nowMs: () => time.nowMs(),
+      boundedLoad,
+      hasSharedPenalty,
+    });
   }
 
   #countAvoided(id: string, change: 1 | -1): void {
@@ -585,6 +599,7 @@ export interface CallOutcome {
 }
 
 interface PickOwner {
+  onCallStarted(pick: WeightedEndpoint, nowMs: number): void;
   countResponding(pick: WeightedEndpoint, change: 1 | -1): void;
   nowMs(): number;
   classifyAbort(waitedMs: number): api.CallResult;
@@ -614,6 +629,7 @@ export class CountedPick implements api.PickHandle {
     this.#deps = deps;
     this.#startedAtMs = deps.nowMs();
     pick.load.active++;
+    if (!this.#isConnect) deps.onCallStarted(pick, this.#startedAtMs);
   }
 
   markResponded(): void {

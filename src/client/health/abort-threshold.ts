@@ -3,6 +3,7 @@
  * responses that did not fail, of all instances, so requests that hang cannot raise the threshold.
  */
 import { CallTimes } from '../../common/lib/latency-histogram.js';
+import { OVERDUE_FACTOR, OVERDUE_MS_MIN } from '../../common/model/shared-penalty.js';
 
 /** Below one second, because a caller's timer starts before its request reaches the balancer. */
 const THRESHOLD_MS_MIN = 900;
@@ -35,12 +36,20 @@ export class AbortThreshold {
    * below the caller's timeout, which must still exceed the threshold.
    */
   isExceededBy(waitedMs: number): boolean {
-    if (waitedMs < THRESHOLD_MS_MIN) return false;
+    return waitedMs >= THRESHOLD_MS_MIN && waitedMs > this.#getLimitMs(1);
+  }
+
+  /** The wait from which a response is overdue, which can lead to a shared penalty. */
+  get overdueMs(): number {
+    return Math.max(OVERDUE_MS_MIN, this.#getLimitMs(OVERDUE_FACTOR));
+  }
+
+  #getLimitMs(slowestFactor: number): number {
     const times = new CallTimes();
     times.merge(this.#previous);
     times.merge(this.#current);
     const usualLimitMs =
       times.count < RESPONSES_MIN ? THRESHOLD_MS_UNKNOWN : MEDIAN_FACTOR * times.quantileMs(0.5);
-    return waitedMs > Math.max(usualLimitMs, times.quantileMs(1));
+    return Math.max(usualLimitMs, slowestFactor * times.quantileMs(1));
   }
 }

@@ -11,6 +11,8 @@ export interface ServerAdapter {
   prepare(): Promise<void>;
   /** Returns the shutdown that all registrations of the server share. */
   getShutdown(): GracefulShutdown;
+  /** Returns the Node.js servers that receive the requests. */
+  listNodeServers(): readonly object[];
   /** Publishes the result of the health checks to callers that query the server directly. */
   setServing(isServing: boolean): void;
 }

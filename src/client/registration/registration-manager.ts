@@ -30,8 +30,10 @@ import type { ClaimOptions } from './id-claim.js';
 import { IdReservations } from './id-reservations.js';
 import type { PeriodicChecks } from './periodic-checks.js';
 import { type RegistrationDeps, ServiceRegistration } from './registration.js';
+import { RequestMonitor } from './request-monitor.js';
 import { generateIds, type ResolvedTarget, resolveTarget } from './resolve-target.js';
 import { ResumableSession } from './resumable-session.js';
+import { observeRequests } from './server-requests.js';
 import { ShutdownManager, type ShutdownManagerDeps } from './shutdown-manager.js';
 
 export interface RegistrationsDeps extends ShutdownManagerDeps {
@@ -63,12 +65,20 @@ export class Registrations {
   readonly #idReservations = new IdReservations();
   readonly #shutdowns: ShutdownManager;
   readonly #warnedCauses = new Set<string>();
+  /** The functions that end the monitoring of each registration's requests. */
+  readonly #monitorStops = new Map<ServiceRegistration, () => void>();
 
   constructor(deps: RegistrationsDeps) {
     this.#deps = deps;
     this.#shutdowns = new ShutdownManager(deps, this.#registrations);
-    this.#resumableSession = deps.sessionStore && new ResumableSession(deps, deps.sessionStore);
-    this.#pool = this.#resumableSession ?? new SessionPool(deps.connect);
+    const connect: RegistrationsDeps['connect'] = (config) => {
+      const connection = deps.connect(config);
+      connection.onPing = this.#onPing;
+      return connection;
+    };
+    this.#resumableSession =
+      deps.sessionStore && new ResumableSession({ ...deps, connect }, deps.sessionStore);
+    this.#pool = this.#resumableSession ?? new SessionPool(connect);
     this.#addressDetector = new AddressDetector(deps.fetchCluster, deps.machine);
   }
 
@@ -129,6 +139,7 @@ export class Registrations {
     );
     this.#registrations.add(registration);
     this.#shutdowns.add(registration, target, options, monitor);
+    if (options.static !== true) this.#monitorRequests(registration, target);
     const onRegistered = (): void => {
       periodicChecks?.reportTo(registration);
       if (fields.address !== '') void this.#warnIfLoopback(registration, fields.address);
@@ -218,6 +229,22 @@ export class Registrations {
     });
   }
 
+  #monitorRequests(registration: ServiceRegistration, { server, adapter }: ResolvedTarget): void {
+    const servers = server === undefined ? adapter?.listNodeServers() : [server];
+    if (servers === undefined) return;
+    const monitor = new RequestMonitor(this.#deps.time, (kind) => registration.sendSignal(kind));
+    const stops = servers.map((nodeServer) => observeRequests(nodeServer, monitor));
+    this.#monitorStops.set(registration, () => {
+      monitor.close();
+      for (const stop of stops) stop();
+    });
+  }
+
+  readonly #onPing: Connection['onPing'] = ({ service, id }) => {
+    for (const registration of this.#registrations)
+      if (registration.service === service && registration.id === id) registration.answerPing();
+  };
+
   /**
    * Warns if an explicit loopback address is registered while a member runs on another host. That
    * may be intended, but is often a mistake.
@@ -294,6 +321,8 @@ export class Registrations {
       onEnding: this.#shutdowns.remove,
       onEnded: (registration) => {
         this.#registrations.delete(registration);
+        this.#monitorStops.get(registration)?.();
+        this.#monitorStops.delete(registration);
         this.#idReservations.release(registration);
         // Close the idle stream after the last registration, so that it does not keep a stopping
         // server's process alive.

@@ -21,6 +21,7 @@ import { canRecheck } from '../../common/model/health-check.js';
 import type { Instance, InstanceState } from '../../common/model/instance.js';
 import { DRAIN_WAIT_MS_MIN, SESSION_TIMEOUT_MS_DEFAULT } from '../../common/model/limits.js';
 import { isTransient, toRollcallError } from '../../common/model/registration-errors.js';
+import type { SignalKind } from '../../common/model/shared-penalty.js';
 import type { Connection } from '../core/connection.js';
 import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { abortedError, clientClosedError, waitTimeoutError } from '../core/errors.js';
@@ -120,6 +121,7 @@ export class ServiceRegistration implements api.Registration {
    */
   drainWaitMs = DRAIN_WAIT_MS_MIN;
   #isClosing = false;
+  #probe: (() => Promise<unknown>) | undefined;
   #endPromise: Promise<void> = Promise.resolve();
 
   constructor(deps: RegistrationDeps, desired: DesiredState, claimOptions: ClaimOptions) {
@@ -242,6 +244,18 @@ export class ServiceRegistration implements api.Registration {
   onRecheck(listener: (revision: number) => void): void {
     this.#recheckRevision.listen(() => listener(this.#recheckRevision.value));
     if (this.#recheckRevision.value > 0) listener(this.#recheckRevision.value);
+  }
+
+  onPing(probe: () => Promise<unknown>): void {
+    this.#probe = probe;
+  }
+
+  answerPing(): void {
+    void Promise.resolve(this.#probe?.()).then(() => this.sendSignal('responsive'));
+  }
+
+  sendSignal(kind: SignalKind): void {
+    this.#connection?.sendSignal({ service: this.service, id: this.id, kind });
   }
 
   async removeCheck(id: string, options?: api.CallOptions): Promise<Instance> {

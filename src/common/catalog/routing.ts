@@ -10,6 +10,7 @@
 import { memoizeWeak } from '../lib/collections/memoize.js';
 import { hasPort, type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
 import type { InstanceStatus, StatusReason } from '../model/instance-status.js';
+import type { PenaltyCause } from '../model/shared-penalty.js';
 import type { Split, VersionPolicy } from '../model/split.js';
 import type { ServiceState } from './catalog-reader.js';
 import { matchesFilter, toFilterKey } from './instance-filter.js';
@@ -114,6 +115,8 @@ export interface InstanceExplanation extends TrafficExplanation {
   readonly explanation: string;
   /** The steps that together give it traffic, with commands in backticks. Empty if it has traffic. */
   readonly hints: readonly string[];
+  /** The cause for which callers avoid an instance that receives traffic, if they do. */
+  readonly penalty?: PenaltyCause;
 }
 
 /**

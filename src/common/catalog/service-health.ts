@@ -72,11 +72,16 @@ export interface HealthInput {
   readonly calls: CallWindow;
 }
 
-export function evaluateHealth(input: HealthInput): ServiceHealth {
+/** `avoided` is the number of instances that callers avoid because their requests fail. */
+export function evaluateHealth(input: HealthInput, avoided = 0): ServiceHealth {
   // Ignore recently lost instances if the service has an expected instance count. Health then
   // depends only on how many instances are UP now.
   const lostCount = input.expected > 0 ? 0 : input.lost;
-  const reason = getReason({ ...input, lost: lostCount });
+  const reason = getReason({
+    ...input,
+    lost: lostCount,
+    calls: addAvoidedFailures(input, avoided),
+  });
   const { requests, failures } = input.calls;
   const failedShare = requests === 0 ? 0 : failures / requests;
   return { health: HEALTH_REASONS[reason], reason, lost: lostCount, failedShare };
@@ -85,6 +90,15 @@ export function evaluateHealth(input: HealthInput): ServiceHealth {
 export function areCallsFailing({ requests, failures, windowMs }: CallWindow): boolean {
   const hasEnoughCalls = requests >= (FAILING_CALLS_PER_SECOND_MIN * windowMs) / 1_000;
   return hasEnoughCalls && failures > FAILING_SHARE * requests;
+}
+
+/** A shared penalty must not hide a failing instance, so its share of the calls counts as failed. */
+function addAvoidedFailures({ calls, up }: HealthInput, avoided: number): CallWindow {
+  if (calls.failures === 0 || avoided === 0) return calls;
+  return {
+    ...calls,
+    failures: Math.max(calls.failures, (calls.requests * avoided) / Math.max(up, 1)),
+  };
 }
 
 export function isMostMissing(up: number, expected: number, failed: number): boolean {

@@ -31,6 +31,14 @@ export function isNewVersion({ tags }: Pick<Instance, 'tags'>, { tag, value }: S
 }
 
 /**
+ * A canary gets no penalty, because a rollout judges it by its failed calls. Callers would avoid one
+ * dead server among many so well that the versions look alike.
+ */
+export function isCanary(instance: Pick<Instance, 'tags'>, split: Split | undefined): boolean {
+  return split !== undefined && split.weight < PERCENT && isNewVersion(instance, split);
+}
+
+/**
  * Returns whether a traffic split assigns the user with this key to the new version. It uses a
  * different hash than the consistent-hash load balancers; otherwise all users of one version would
  * land on a few of its servers.

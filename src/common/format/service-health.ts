@@ -1,5 +1,6 @@
 /** Formats the health of a service, for the CLI and the UI alike. */
 
+import { FAILING_SHARE } from '../catalog/service-health.js';
 import type { HealthReason } from '../model/service-health.js';
 import type { ServiceSummary } from '../rpc/response-views.js';
 import { describeStates } from './instance-counts.js';
@@ -22,7 +23,10 @@ const REASONS: Readonly<Record<HealthReason, (summary: Summary) => string>> = {
   crash_loop: () => 'the instances keep failing and restarting',
   version_shortage: () =>
     'fewer than half of the earlier instances serve while healthy ones are idle or exceed the share of their split, or no approved version is available',
-  calls_failing: ({ failedShare }) => `${Math.round(100 * failedShare)} % of the calls fail`,
+  calls_failing: ({ failedShare }) =>
+    failedShare > FAILING_SHARE
+      ? `${Math.round(100 * failedShare)} % of the calls fail`
+      : 'callers avoid an instance whose calls fail',
   primary_conflict: () => 'an instance that is not the primary has the primary tag',
   suspects: () => 'suspects are served',
   below_expected: () => 'fewer instances are UP than expected',

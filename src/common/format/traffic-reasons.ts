@@ -8,6 +8,7 @@ import { HOSTS_SERVICE } from '../model/host-checks.js';
 import type { Instance } from '../model/instance.js';
 import { toOriginalId } from '../model/regions.js';
 import { isRolloutFinished, type RolloutStatus } from '../model/rollout.js';
+import type { PenaltyCause } from '../model/shared-penalty.js';
 import type { VersionPolicy } from '../model/split.js';
 import { describeInactiveCause } from './version-policy.js';
 
@@ -18,6 +19,8 @@ export interface TrafficContext {
   readonly regions?: readonly string[];
   /** Absent for the default namespace. */
   readonly namespace?: string;
+  /** The cause of the instance's shared penalty. */
+  readonly penalty?: PenaltyCause | undefined;
 }
 
 type Subject = Instance & TrafficContext;
@@ -67,6 +70,11 @@ const TEXT_BY_REASON: Readonly<Record<TrafficReason, (subject: Subject) => Text>
   ],
 };
 
+const TEXT_BY_PENALTY: Readonly<Record<PenaltyCause, string>> = {
+  failing: 'its requests have stopped succeeding',
+  unresponsive: 'its server does not respond',
+};
+
 export function describeTraffic(
   instance: Instance,
   { receivesTraffic, reasons }: TrafficExplanation,
@@ -79,18 +87,27 @@ export function describeTraffic(
     ? `receives traffic${describeFallback(instance, causes, context)}`
     : `receives no traffic, because ${causes}`;
   const hints = receivesTraffic ? [] : [...new Set(texts.map(([, hint]) => hint))];
-  return { id: instance.id, receivesTraffic, reasons, explanation, hints };
+  const penalty = receivesTraffic ? context.penalty : undefined;
+  return {
+    id: instance.id,
+    receivesTraffic,
+    reasons,
+    explanation,
+    hints,
+    ...(penalty && { penalty }),
+  };
 }
 
 function describeFallback(
   instance: Instance,
   causes: string,
-  { versions }: TrafficContext,
+  { versions, penalty }: TrafficContext,
 ): string {
   const inactive = describeInactiveCause(instance, versions);
   const clauses = [
     instance.annotations?.failOpen ? `${causes} (--fail-open)` : causes,
     inactive && `${inactive}, because the intended version is not available`,
+    penalty && `callers avoid it, because ${TEXT_BY_PENALTY[penalty]}`,
   ].filter(Boolean);
   return clauses.length === 0 ? '' : `, although ${clauses.join(', and ')}`;
 }

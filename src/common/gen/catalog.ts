@@ -169,6 +169,8 @@ export type Catalog = {
    * exits. Like SetState, it must use the same channel.
    */
   readonly CloseRegistration: Method<CloseRegistrationRequest, CloseRegistrationResponse>;
+  /** Responds to a `ping` of RegisterStream. Like SetState, it must use the same channel. */
+  readonly AnswerPing: Method<AnswerPingRequest, AnswerPingResponse>;
   /**
    * Creates or renews a TTL registration, for programs that cannot keep a stream open, such as cron
    * jobs, scripts and HTTP clients. Any member accepts a renewal, and an unchanged renewal causes
@@ -825,6 +827,8 @@ export interface SubscribeRequest {
   readonly heartbeatIntervalMs: number;
   /** If true, the stream has `split_routing` messages. It excludes `applies_splits`. */
   readonly withSplitRouting: boolean;
+  /** If true, the stream has `penalties` messages. */
+  readonly withPenalties: boolean;
 }
 
 /**
@@ -863,6 +867,8 @@ export interface SubscribeResponse {
   readonly settings: ServiceSettings | undefined;
   /** Sent on request before the stream's first instances, and whenever it changes. */
   readonly splitRouting: SplitRouting | undefined;
+  /** Sent on request, whenever the list changes. Every stream starts with an empty list. */
+  readonly penalties: Penalties | undefined;
   /** The release state. Set in every message that has `settings`. */
   readonly release: Release | undefined;
   /** If set, the message has nothing else. */
@@ -880,7 +886,8 @@ export interface SubscribeResponse {
     | 'stale'
     | 'live'
     | 'settings'
-    | 'splitRouting';
+    | 'splitRouting'
+    | 'penalties';
 }
 
 export interface InstanceSnapshot {
@@ -1118,6 +1125,8 @@ export interface InstanceExplanation {
   readonly explanation: string;
   /** The steps that together give it traffic, with commands in backticks. Empty if it has traffic. */
   readonly hints: readonly string[];
+  /** The cause of the instance's shared penalty: failing or unresponsive. Empty if it has none. */
+  readonly penalty: string;
 }
 
 export interface ExplainTrafficResponse {
@@ -1219,6 +1228,8 @@ export interface RegisterStreamRequest {
    * you reopen a stream: a member that is too slow for you may already have taken the instance over.
    */
   readonly keepOnCancel: boolean;
+  /** If true, the client calls AnswerPing for every `ping`. */
+  readonly answersPings: boolean;
   /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
   /** Name of the oneof field that is set. */
@@ -1241,6 +1252,12 @@ export interface RegisterStreamResponse {
   readonly state: number;
   readonly revision: number;
   readonly status: number;
+  /**
+   * If true, the message has nothing else. A call to the instance is overdue, and the instance has a
+   * shared penalty from 250 ms after this message until the client calls AnswerPing. The member
+   * repeats it every second meanwhile.
+   */
+  readonly ping: boolean;
   /** If set, the message has nothing else. */
   readonly heartbeat: Heartbeat | undefined;
   /**
@@ -1285,6 +1302,24 @@ export interface CloseRegistrationRequest {
 
 export interface CloseRegistrationResponse {
   readonly revision: number;
+}
+
+export interface AnswerPingRequest {
+  readonly service: string;
+  /** Instance ID, as returned by RegisterStream. */
+  readonly id: string;
+}
+
+export type AnswerPingResponse = Readonly<Record<never, never>>;
+
+/**
+ * The instances of a service that have a shared penalty. A caller counts it like the penalty for a
+ * failed call of its own, unless its list is stale. It is no change of an instance.
+ */
+export interface Penalties {
+  readonly service: string;
+  /** Instance IDs, which replace those of the previous message. */
+  readonly ids: readonly string[];
 }
 
 export interface RegisterTtlRequest {

@@ -30,6 +30,8 @@ export interface Messages {
   AddRegionResponse: catalog.AddRegionResponse;
   AdvanceCountersRequest: tree.AdvanceCountersRequest;
   AnnounceHostRequest: catalog.AnnounceHostRequest;
+  AnswerPingRequest: catalog.AnswerPingRequest;
+  AnswerPingResponse: catalog.AnswerPingResponse;
   AttachRequest: sessions.AttachRequest;
   AuditEntry: cluster.AuditEntry;
   AuditRequest: cluster.AuditRequest;
@@ -115,6 +117,7 @@ export interface Messages {
   InstanceHealth: tree.InstanceHealth;
   InstanceName: traffic.InstanceName;
   InstanceRequests: traffic.InstanceRequests;
+  InstanceSignal: sessions.InstanceSignal;
   InstanceSnapshot: catalog.InstanceSnapshot;
   InstancesRequest: catalog.InstancesRequest;
   InstancesResponse: catalog.InstancesResponse;
@@ -156,6 +159,7 @@ export interface Messages {
   ParticipateResponse: coordination.ParticipateResponse;
   PauseRollout: release.PauseRollout;
   PeerProbe: cluster.PeerProbe;
+  Penalties: catalog.Penalties;
   PollInterval: sessions.PollInterval;
   PreviewDrainRequest: catalog.PreviewDrainRequest;
   PreviewDrainResponse: catalog.PreviewDrainResponse;

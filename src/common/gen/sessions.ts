@@ -6,6 +6,7 @@ import type {
   InstanceFilter,
   InstancesRequest,
   InstancesResponse,
+  Penalties,
   RegisterRequest,
   RegisterResponse,
   ServicesRequest,
@@ -14,7 +15,7 @@ import type {
 } from './catalog.js';
 import type { ShareRequest, ShareResponse } from './coordination.js';
 import type { ErrorDetail } from './errors.js';
-import type { ActiveRequestReport, CallReport } from './traffic.js';
+import type { ActiveRequestReport, CallReport, InstanceName } from './traffic.js';
 import type {
   CreateRequest,
   CreateResponse,
@@ -256,6 +257,29 @@ export interface StreamRequest {
   readonly activeRequests: ActiveRequestReport | undefined;
   /** In the first message: if nonzero, the stream has heartbeats. See `Heartbeat`. */
   readonly heartbeatIntervalMs: number;
+  /**
+   * Signals for shared penalties. There is no response, and the member ignores invalid ones. Of
+   * those that could raise a penalty, it accepts one a second, in bursts of five.
+   */
+  readonly signals: readonly InstanceSignal[];
+  /** If true, the stream gets `penalties` for the services that it watches. */
+  readonly withPenalties: boolean;
+  /** If true, the client responds to every `ping` for an instance of its session. */
+  readonly answersPings: boolean;
+}
+
+export interface InstanceSignal {
+  readonly service: string;
+  readonly id: string;
+  /**
+   * Any client that may read the instance can send:
+   * - overdue: a call to it has waited unusually long. The instance's member pings it.
+   * Only the stream of the instance's session can send:
+   * - responsive: the response to a `ping`.
+   * - failing: its requests have stopped succeeding. It expires unless it is repeated every second.
+   * - recovered: the end of `failing`.
+   */
+  readonly kind: string;
 }
 
 export interface PollInterval {
@@ -433,6 +457,13 @@ export interface StreamItem {
    */
   readonly receivingMs: number | undefined;
   readonly share: StreamShareResponse | undefined;
+  /** Sent whenever a service's list changes. Every stream starts with empty lists. */
+  readonly penalties: Penalties | undefined;
+  /**
+   * A call to this instance of the session is overdue. The instance has a shared penalty from
+   * 250 ms after this message until the client sends the signal `responsive`.
+   */
+  readonly ping: InstanceName | undefined;
   /** Name of the oneof field that is set. */
   readonly item?:
     | 'response'
@@ -446,7 +477,9 @@ export interface StreamItem {
     | 'members'
     | 'moveTo'
     | 'receivingMs'
-    | 'share';
+    | 'share'
+    | 'penalties'
+    | 'ping';
 }
 
 export interface MemberAddresses {

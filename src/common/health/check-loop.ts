@@ -74,6 +74,15 @@ export function addJitter(intervalMs: number, random: Random): number {
   return (intervalMs * (100 - JITTER_PERCENT + random.below(2 * JITTER_PERCENT + 1))) / 100;
 }
 
+/** Wraps `run`, so that a call during a run joins that run. */
+export function joinRuns(run: () => Promise<void>): () => Promise<void> {
+  let current: Promise<void> | undefined;
+  return () =>
+    (current ??= run().finally(() => {
+      current = undefined;
+    }));
+}
+
 export interface Schedule {
   readonly time: Pick<Time, 'after'>;
   /** Returns the time from the start of this run to the start of the next. */

@@ -31,6 +31,7 @@ const VERSION_FEATURES: readonly string[] = [
     'a former primary stays superseded without a record; ' +
     'an undrained instance waits for a new result of its checks',
   'a put creates a node and its parents in one write; ' +
+    'callers share the penalty of a faulty server; ' +
     'an agent keeps the Consul registration of an expired JWT while any of its groups may register it; ' +
     'an ID that left without the primary tag and returns with it has gained it',
 ];
@@ -58,6 +59,9 @@ export const QUOTED_HINTS_VERSION = 14;
 
 /** The cluster version from which an ID can gain the primary tag by returning with it. */
 export const TAG_HISTORY_VERSION = 15;
+
+/** The cluster version from which members exchange shared penalties. */
+export const SHARED_PENALTY_VERSION = 15;
 
 /** The newest cluster version that this build can read and write. */
 export const MAX_SUPPORTED_VERSION = FIRST_VERSION + VERSION_FEATURES.length - 1;

@@ -11,6 +11,7 @@ import type { MembershipRequest, MembershipResponse } from './membership.js';
 import type { EntryBatch } from './raft-log.js';
 import type { RaftMessage } from './raft-messages.js';
 import type { SharedLags } from './reader-lag.js';
+import type { PenaltyCause } from './shared-penalty.js';
 
 /**
  * A member's Raft progress as a peer remembers it. The member's disk must contain at least this
@@ -334,7 +335,23 @@ export type PeerMessage =
   | CheckHeartbeats
   | CheckHeartbeatsReply
   | SplitReportsRequest
-  | SplitReportsReply;
+  | SplitReportsReply
+  | OverdueCall
+  | PenaltyUpdate;
+
+/** A caller's report of an overdue call, on its way to the member of the instance's session. */
+export interface OverdueCall {
+  readonly type: 'overdueCall';
+  /** The namespace-qualified name. */
+  readonly service: string;
+  readonly id: string;
+}
+
+/** The member of an instance's session raises, renews or ends its shared penalty. */
+export interface PenaltyUpdate extends Omit<OverdueCall, 'type'> {
+  readonly type: 'penalty';
+  readonly cause: PenaltyCause | 'none';
+}
 
 /** The leader requests the call results that a member has for the split of a service. */
 export interface SplitReportsRequest {

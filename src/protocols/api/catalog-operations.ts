@@ -126,6 +126,7 @@ export const CATALOG_OPERATIONS: OperationsOf<
   | 'SetState'
   | 'ReportCheck'
   | 'CloseRegistration'
+  | 'AnswerPing'
   | 'RegisterTtl'
   | 'DeregisterTtl'
   | 'SetSplit'

@@ -92,6 +92,7 @@ interface RegistrationConfig extends StreamCaller {
   /** Candidate IDs to try in order. There is only one if the client specified the ID. */
   readonly ids: readonly string[];
   readonly session: StreamSession;
+  readonly answersPings: boolean;
 }
 
 /** The stream registrations of one member process. */
@@ -131,6 +132,7 @@ export class StreamRegistrations {
       ids,
       principal,
       peer,
+      answersPings: message.answersPings,
       session: new StreamSession(this.#context, principal, {
         ...message,
         label: message.label || address,
@@ -170,6 +172,14 @@ export class StreamRegistrations {
     const registration = this.#find(caller, message);
     if (registration instanceof RollcallError) return onClosed(registration);
     registration.deregister(onClosed);
+  }
+
+  /** Takes the response to a ping of an instance that the same principal has registered here. */
+  answerPing(message: wire.AnswerPingRequest, caller: StreamCaller): RollcallError | undefined {
+    const registration = this.#find(caller, message);
+    if (registration instanceof RollcallError) return registration;
+    registration.answerPing();
+    return undefined;
   }
 
   #find(
@@ -269,6 +279,10 @@ export class StreamRegistration {
     else this.#attempt.submitCheck(check, onUpdated);
   }
 
+  answerPing(): void {
+    this.#attempt.answerPing();
+  }
+
   /** Closes the session and then the stream. After a failure, the registration continues. */
   deregister(onClosed: UpdateCallback): void {
     this.#attempt.submitClose((result) => {
@@ -313,6 +327,7 @@ export class StreamRegistration {
         this.#scheduleRetry();
       },
       lost: () => this.#scheduleRetry(),
+      pinged: () => this.#stream.send({ ping: true }),
       failed: (error) => {
         if (this.#wasRegistered && error.code === 'QUOTA_EXCEEDED') this.#scheduleRetry();
         else this.#stream.fail(error);
@@ -376,6 +391,7 @@ interface AttemptEvents {
   registered(instance: Instance, revision: Revision): void;
   replaced(instance: Instance, revision: Revision): void;
   lost(): void;
+  pinged(): void;
   failed(error: RollcallError): void;
   unsentBytes(): number;
   isSilent(): boolean;
@@ -421,6 +437,7 @@ class RegistrationAttempt implements CallSink {
     this.#context = context;
     this.#remainingIds = config.ids.length - 1;
     this.#attachment = attachIsolated(context, { ...config.principal, ordered: true }, this);
+    if (config.answersPings) this.#attachment.submit([{ type: 'optIn', delivery: 'ping' }]);
     this.#attachment.submit([config.session.toOpenRequest(OPEN_ID, ATTEMPT_TIMEOUT_MS)]);
   }
 
@@ -471,6 +488,11 @@ class RegistrationAttempt implements CallSink {
       else if (!result.retryable && result.outcome === 'not-applied') checks.revert(check);
       onUpdated(result);
     });
+  }
+
+  answerPing(): void {
+    const { service, id } = this.#config.desired.spec;
+    this.#submitLater(() => ({ type: 'signals', signals: [{ service, id, kind: 'responsive' }] }));
   }
 
   /** Closes the session, which deregisters the instance. */
@@ -527,6 +549,8 @@ class RegistrationAttempt implements CallSink {
         return;
       case 'snapshot':
         return this.#handleSnapshot(delivery.nodes[0], delivery.revision);
+      case 'ping':
+        return this.#events.pinged();
       case 'sessionEnded':
         return delivery.cause === 'revoked'
           ? this.#onDeregistered(DELIBERATE_REMOVAL_MESSAGES.revoke!)

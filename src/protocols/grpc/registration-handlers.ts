@@ -1,7 +1,7 @@
 /**
- * Handlers for registration RPCs. RegisterStream, SetState, ReportCheck and CloseRegistration manage
- * a registration that is bound to a stream. RegisterTtl and DeregisterTtl manage a TTL
- * registration, which the client renews with heartbeats to any member.
+ * Handlers for registration RPCs. RegisterStream, SetState, ReportCheck, AnswerPing and
+ * CloseRegistration manage a registration that is bound to a stream. RegisterTtl and DeregisterTtl
+ * manage a TTL registration, which the client renews with heartbeats to any member.
  */
 
 import type * as wire from '../../common/gen/index.js';
@@ -76,6 +76,13 @@ export function reportCheck(context: GrpcContext) {
     context.streamRegistrations.reportCheck(call.request, toStreamCaller(call), (result) =>
       finish(typeof result === 'number' ? { revision: result } : result),
     );
+  };
+}
+
+export function answerPing(context: GrpcContext) {
+  return (call: ServerCall<wire.AnswerPingRequest>, reply: AnyReply): void => {
+    const finish = createCallFinisher(context, reply, 'Catalog/AnswerPing');
+    finish(context.streamRegistrations.answerPing(call.request, toStreamCaller(call)) ?? {});
   };
 }
 

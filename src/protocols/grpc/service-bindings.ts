@@ -29,6 +29,7 @@ import { clusterHandlers } from './cluster-handlers.js';
 import { createConsulHandler } from './consul-handler.js';
 import { hold, participate } from './coordination-streams.js';
 import {
+  answerPing,
   closeRegistration,
   createTtlHandlers,
   handleRegisterStream,
@@ -85,6 +86,7 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
     SetState: setState(context),
     ReportCheck: reportCheck(context),
     CloseRegistration: closeRegistration(context),
+    AnswerPing: answerPing(context),
     ...createTtlHandlers(context),
     ...createReleaseHandlers(context),
   };

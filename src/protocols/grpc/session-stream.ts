@@ -172,6 +172,8 @@ export class SessionStream extends AttachedCall {
     this.#shares?.onActivity(now);
     if (frame.label !== '') requests.push({ type: 'label', label: frame.label });
     if (frame.bookmarkOnTouch) requests.push(BOOKMARK_ON_TOUCH);
+    if (frame.withPenalties) requests.push({ type: 'optIn', delivery: 'penalties' });
+    if (frame.answersPings) requests.push({ type: 'optIn', delivery: 'ping' });
     for (const operation of frame.operations) this.#accept(operation, requests, now);
     const error = this.#acknowledge(frame.ackedSeq);
     if (error !== undefined) return this.fail(error);
@@ -180,6 +182,8 @@ export class SessionStream extends AttachedCall {
     if (frame.activeRequests !== undefined)
       requests.push({ type: 'activeRequests', instances: frame.activeRequests.instances });
     if (frame.polls.length > 0) requests.push({ type: 'polls', polls: frame.polls });
+    if (frame.signals.length > 0)
+      requests.push({ type: 'signals', signals: frame.signals.slice(0, ATTACHMENT_REQUESTS_MAX) });
     this.context.metrics.inFlight(this.#pending.size - previousPendingCount);
     this.attachment.submit(requests);
     this.#send();
@@ -593,6 +597,10 @@ function toStreamItem(notice: Notice): Item {
       return { ended: { cause: notice.cause } };
     case 'members':
       return { members: { addresses: notice.addresses } };
+    case 'penalties':
+      return { penalties: { service: notice.service, ids: notice.ids } };
+    case 'ping':
+      return { ping: { service: notice.service, id: notice.instanceId } };
     case 'moveTo':
       return { moveTo: notice.address };
     default:

@@ -53,6 +53,8 @@ class Subscription extends AttachedCall {
   /** Revision of the unsent `live` message, which tells the client that it is no longer stale. */
   #liveRevision: number | undefined;
   #isBookmarkDue = false;
+  /** The latest shared penalties, until they are sent. */
+  #penalties: wire.Penalties | undefined;
   #hasFlushedChanges = false;
   /** The split routing that the client has. Undefined until the first has been sent. */
   #sent: { readonly routing: SplitRouting | undefined } | undefined;
@@ -62,6 +64,8 @@ class Subscription extends AttachedCall {
     this.#call = call;
     try {
       this.#feed = this.#subscribe(call, filter);
+      if (call.request.withPenalties)
+        this.attachment.submit([{ type: 'optIn', delivery: 'penalties' }]);
       this.attachment.submit([{ ...WATCH, path: servicePath(call.request.service) }]);
     } catch (error) {
       this.#failWith(error);
@@ -123,8 +127,9 @@ class Subscription extends AttachedCall {
       else if (delivery.type === 'bookmark') this.#isBookmarkDue = true;
       else if (delivery.type === 'live') this.#liveRevision = delivery.revision;
       else if (delivery.type === 'stale') this.#sendStale(delivery.ageMs);
+      else if (delivery.type === 'penalties') this.#penalties = delivery;
     }
-    if (this.#isBookmarkDue || this.#liveRevision !== undefined) this.#flush();
+    if (this.#isBookmarkDue || this.#liveRevision !== undefined || this.#penalties) this.#flush();
   }
 
   /** Always 0, because the feed applies backpressure and the watch's events are not sent. */
@@ -180,6 +185,8 @@ class Subscription extends AttachedCall {
       this.#liveRevision = undefined;
       this.writer.write(encodeSubscribeResponse({ live: revision }));
     }
+    if (this.#penalties) this.writer.write(encodeSubscribeResponse({ penalties: this.#penalties }));
+    this.#penalties = undefined;
     if (this.#isBookmarkDue) this.writer.write(encodeBookmark(revision));
     this.#isBookmarkDue = false;
   }

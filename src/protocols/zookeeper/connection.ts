@@ -268,6 +268,8 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
         return;
       case 'bookmark':
       case 'progress':
+      case 'penalties':
+      case 'ping':
       case 'moveTo':
         return;
       default:

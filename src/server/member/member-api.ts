@@ -48,6 +48,7 @@ import type {
 import type { RegionReader } from '../../common/model/regions.js';
 import type { ServiceHistory } from '../../common/model/service-history.js';
 import type { Delegator } from '../../common/model/session.js';
+import type { InstanceSignal } from '../../common/model/shared-penalty.js';
 import type {
   SubscriberProtocol,
   SubscriberStatus,
@@ -503,6 +504,18 @@ export interface PollsReport {
   readonly polls: readonly PollInterval[];
 }
 
+/** Signals for shared penalties. They get no response, and invalid ones are ignored. */
+interface SignalsReport {
+  readonly type: 'signals';
+  readonly signals: readonly InstanceSignal[];
+}
+
+/** Asks for the deliveries of one type, which older clients do not know. It gets no response. */
+interface OptInRequest {
+  readonly type: 'optIn';
+  readonly delivery: 'penalties' | 'ping';
+}
+
 export interface WatchStart extends RequestBase {
   readonly type: 'watch';
   /** Watch ID that identifies this watch's events. Must be unique on the connection. */
@@ -545,6 +558,8 @@ export type Request =
   | CallsReport
   | ActiveRequestReport
   | PollsReport
+  | SignalsReport
+  | OptInRequest
   | WatchStart
   | WatchEnd;
 
@@ -596,6 +611,10 @@ export type Delivery =
       /** True if the snapshot restarted, so that earlier pages must be discarded. */
       readonly restarted: boolean;
     }
+  /** All instances of a watched service that have a shared penalty. */
+  | { readonly type: 'penalties'; readonly service: string; readonly ids: readonly string[] }
+  /** Asks for the signal `responsive` for an instance of the connection's session. */
+  | { readonly type: 'ping'; readonly service: string; readonly instanceId: string }
   | { readonly type: 'touched'; readonly number: number }
   | { readonly type: 'bookmark'; readonly revision: Revision }
   /** `isClusterWide` is true if no other member can have a leader either. */

@@ -297,6 +297,8 @@ export class Core {
         : [this.#options.self, ...this.peers.listResponsive(nowMs)],
     );
     this.parts.rollouts.tick();
+    clients.signals.tick(nowMs, this.#options.tuning.sessionTickMs);
+    clients.penalties.tick(nowMs);
     clients.ticker.sessionTick(nowMs);
     clients.authzRecheck.tick();
     if (nowMs - this.#statusAtMs < this.#options.tuning.statusMs) return;
@@ -592,6 +594,10 @@ export class Core {
         return leaderDuties.recordCheckHeartbeats(from, message);
       case 'checkHeartbeatsReply':
         return clients.heartbeats.handleReply(message);
+      case 'overdueCall':
+        return clients.signals.onOverdueCall(message);
+      case 'penalty':
+        return clients.penalties.update(message);
       case 'splitReports':
         return this.parts.rollouts.handleRequest(from, message);
       case 'splitReportsReply':

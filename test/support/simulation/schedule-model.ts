@@ -1,12 +1,15 @@
 /**
  * Runs a schedule of faults in virtual time, with real load balancers or with plain round robin.
- * For one seed, both see the same calls at the same times. Calls are not retried.
+ * For one seed, both see the same calls at the same times. Calls are not retried. The servers
+ * raise shared penalties. They respond to every ping, because only their handlers hang.
  */
 import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import { LoadBalancer } from '../../../src/client/discovery/load-balancer.js';
 import type { DiscoverOptions, HealthEvent } from '../../../src/client/index.js';
+import { RequestMonitor } from '../../../src/client/registration/request-monitor.js';
 import { UNSET_SETTINGS } from '../../../src/common/catalog/service-view.js';
 import type { Random } from '../../../src/common/lib/environment.js';
+import { ServicePenalties } from '../../../src/server/member/penalties/service-penalties.js';
 import { seededRandom } from '../../unit/client/balancers/support.js';
 import { instance } from '../builders/instance.js';
 import { getLimit, listServers, MEAN_LATENCY_MS, type Schedule } from './fault-schedule.js';
@@ -14,6 +17,8 @@ import { SynchronousTime } from './synchronous-time.js';
 
 const FAILURE_MS = 1;
 const BURST_MIN = 10;
+/** The time that a server's signal takes to reach the callers. */
+const SIGNAL_MS = 5;
 
 /** Picks a server for one call. */
 type Caller = () => { readonly server: number; report(result: 'ok' | 'error'): void };
@@ -76,6 +81,22 @@ function createRoundRobinCaller(servers: number, random: Random): Caller {
   return () => ({ server: next++ % servers, report: () => {} });
 }
 
+/** Connects a monitor for each server to the member's rule. */
+function createSharedPenalties(time: SynchronousTime, servers: number) {
+  const penalties = new ServicePenalties();
+  const monitors = listServers(servers).map(
+    (i) =>
+      new RequestMonitor(time, (kind) =>
+        time.after(SIGNAL_MS, () => {
+          penalties.update(String(i), kind === 'failing' ? kind : 'none', time.nowMs());
+          penalties.select(time.nowMs(), servers, () => false);
+        }),
+      ),
+  );
+  const source = { isPenalized: (id: string) => penalties.inForce.has(id), reportOverdue() {} };
+  return { monitors, source };
+}
+
 export function runSchedule(
   schedule: Schedule,
   seed: number,
@@ -87,7 +108,10 @@ export function runSchedule(
   const draw = () => traffic.below(2 ** 32) / 2 ** 32;
   const servers = listServers(schedule.servers).map((i) => new Server(schedule, i));
   const instances = servers.map((_, i) => instance({ id: String(i) }));
+  const shared =
+    options === 'plain round robin' ? undefined : createSharedPenalties(time, servers.length);
   const deps = {
+    penalties: shared?.source,
     service: 'web',
     time,
     random,
@@ -114,8 +138,12 @@ export function runSchedule(
     if (fails) outcome.failures++;
     if (isSlow) outcome.slowCalls++;
     server.active++;
+    let hasSucceeded = false;
+    const onClose = shared?.monitors[call.server]?.onRequest('/', () => hasSucceeded);
     time.after(afterMs, () => {
       server.active--;
+      hasSucceeded = !fails;
+      onClose?.();
       call.report(fails ? 'error' : 'ok');
     });
   }

@@ -38,6 +38,7 @@ function createFakePool(...ids: readonly string[]) {
   const deps = {
     nowMs: () => virtualTime.nowMs(),
     classifyAbort: () => 'cancelled' as const,
+    onCallStarted: () => {},
     onCallEnded: ({ pick, result }: CallOutcome) =>
       void results.push(`${pick.instance.id} ${result}`),
   };

@@ -212,6 +212,7 @@ async function createCheckReporter(
       markStarted: (options) => registration.setState('UP', options),
       onRecheck: (listener) => registration.onRecheck(listener),
     });
+    registration.onPing(() => monitor.runDefaultProbe());
     await monitor.start();
   };
 }

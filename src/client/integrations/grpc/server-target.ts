@@ -77,6 +77,12 @@ class GrpcAdapter implements ServerAdapter {
     return this.#shutdown;
   }
 
+  /** grpc-js has no public way to observe a running server. Without this field, nothing is seen. */
+  listNodeServers(): readonly object[] {
+    const servers: unknown = Reflect.get(this.server, 'http2Servers');
+    return servers instanceof Map ? [...servers.keys()] : [];
+  }
+
   setServing(isServing: boolean): void {
     this.health.setServing(isServing);
   }

@@ -22,6 +22,7 @@ import {
   CHECK_TIMERS,
   type Check,
   type CheckTimers,
+  joinRuns,
   runCheck,
   runPeriodically,
 } from '../check-loop.js';
@@ -96,6 +97,8 @@ interface MonitoredCheck {
   repeatCount: number;
   loggedOutput?: string;
   couldRun: boolean;
+  /** Runs the check outside its schedule, or joins the current run. */
+  runNow?: () => Promise<void>;
 }
 
 export class CheckMonitor {
@@ -147,6 +150,11 @@ export class CheckMonitor {
     void this.#sync();
   }
 
+  /** Runs the default probe now, if there is one. Other checks count their runs, so no caller may cause one. */
+  async runDefaultProbe(): Promise<void> {
+    await this.#checks.find(({ options }) => typeof options.probe === 'object')?.runNow?.();
+  }
+
   stop(): void {
     this.#stopController.abort();
     this.#loopController.abort();
@@ -178,8 +186,10 @@ export class CheckMonitor {
   #startLoop(check: MonitoredCheck, signal: AbortSignal): Promise<void> {
     const { timers = CHECK_TIMERS } = this.#options;
     const schedule = { time: timers, getIntervalMs: () => this.#getIntervalMs(check) };
+    const runNow = joinRuns(() => this.#run(check, signal));
+    check.runNow = runNow;
     return new Promise((resolve) => {
-      const run = () => this.#run(check, signal).then(resolve);
+      const run = () => runNow().then(resolve);
       void runPeriodically(run, schedule, signal).then(resolve);
     });
   }

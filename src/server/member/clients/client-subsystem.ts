@@ -18,7 +18,9 @@ import type { InstanceCounts } from '../indexes/instance-counts.js';
 import type { OmittedInstances } from '../indexes/omitted-instances.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { AttachOptions, MemberView, Request, Sink } from '../member-api.js';
-import type { Peers } from '../peers.js';
+import type { PeerOutbox, Peers } from '../peers.js';
+import { PenaltySignals } from '../penalties/penalty-signals.js';
+import { PenaltyTable } from '../penalties/penalty-table.js';
 import { createHealthReader, type VersionReader } from '../queries/service-health.js';
 import { type AccessDenial, ReadAuthorizer } from '../read-authorizer.js';
 import type { Tuning } from '../tuning-parameters.js';
@@ -42,7 +44,8 @@ interface ClientsDeps {
   readonly state: State;
   readonly clock: Clock;
   readonly readIndexRounds: ReadIndexRounds;
-  readonly peers: Pick<Peers, 'statuses' | 'isReachable'>;
+  readonly peers: Pick<Peers, 'statuses' | 'isReachable' | 'others'>;
+  readonly outgoing: Pick<PeerOutbox, 'send'>;
   readonly versions: VersionReader;
   readonly counts: InstanceCounts;
   readonly routing: RoutingIndex;
@@ -61,7 +64,7 @@ interface ClientsDeps {
 }
 
 /** Requests that have no effect before the next session tick, so the core need not run for them. */
-const TICK_REQUESTS: ReadonlySet<Request['type']> = new Set(['touch', 'bookmarkOnTouch']);
+const TICK_REQUESTS: ReadonlySet<Request['type']> = new Set(['touch', 'bookmarkOnTouch', 'optIn']);
 
 export function createClientSubsystem(
   deps: ClientsDeps,
@@ -75,7 +78,7 @@ export function createClientSubsystem(
   const heartbeats = new CheckHeartbeatSender(state, boot);
   const whenRulesCurrent = (recheck: () => void): void => authzRecheck.enqueue(recheck);
   const authorizer = new ReadAuthorizer(state, { onDenial: events.accessDenied, whenRulesCurrent });
-  const { calls, callCounts, ...catalogViews } = createCatalogViews(deps, authorizer, tuning);
+  const catalogViews = createCatalogViews(deps, { authorizer, watches }, tuning);
   const reads = new ReadScheduler({ ...deps, ...catalogViews, watches, authorizer, wake });
   const sessions = new SessionTracker({ ...deps, reports, ended: events.sessionEnded });
   const tickerDeps = { ...deps, connections, reads, reports, authorizer, watches, isUnhealthy };
@@ -93,19 +96,19 @@ export function createClientSubsystem(
   };
   const authzPrecheck = new AuthzPrecheck({ ...deps, host });
   const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
-  const sharedComponents = { authorizer, reads, reports, heartbeats, sessions, watches, calls };
-  const polls = new PollReports({ ...deps, ...catalogViews, authorizer });
+  const sharedComponents = { authorizer, reads, reports, heartbeats, sessions, watches };
   const handshakes = new HandshakeQueue(deps.overload);
-  const intakeDeps = { ...deps, ...sharedComponents, authzPrecheck, ticker, polls, handshakes };
+  const signals = new PenaltySignals({ ...deps, ...catalogViews, authorizer, sessions });
+  const intakeDeps = { ...deps, ...sharedComponents, authzPrecheck, ticker, signals, handshakes };
   const requestAdmission = new RequestAdmission({ ...intakeDeps, ...catalogViews }, tuning);
   return {
     ...sharedComponents,
     ...catalogViews,
     requestAdmission,
+    signals,
     handshakes,
     authzRecheck,
     ticker,
-    callCounts,
     connections: connections as ReadonlySet<ClientConnection>,
     /**
      * The connection handler, exposed so that the member can submit its own internal requests
@@ -124,6 +127,7 @@ export function createClientSubsystem(
       nowMs >= ticker.dueMs ||
       reports.isDue(nowMs) ||
       handshakes.length > 0 ||
+      !(signals.isIdle && catalogViews.penalties.isEmpty) ||
       !authzRecheck.isEmpty,
     /**
      * Runs at the end of an event-loop iteration: serves all reads that are ready and flushes
@@ -147,23 +151,25 @@ export function createClientSubsystem(
 
 /**
  * Creates the read models that a member derives from the service catalog and from clients' call
- * reports: call statistics, service health and drain waits.
+ * reports: call statistics, shared penalties, service health and drain waits.
  */
 function createCatalogViews(
   deps: ClientsDeps,
-  authorizer: ReadAuthorizer,
+  { authorizer, watches }: { readonly authorizer: ReadAuthorizer; readonly watches: WatchHub },
   tuning: Pick<Tuning, 'callStatsBytesMax'>,
 ) {
   const { state, clock, counts } = deps;
   const calls = new CallStatsStore({ state, authorizer, clock }, tuning.callStatsBytesMax);
   const activeRequests = new ActiveRequestStore({ state, authorizer, clock });
   const callCounts = new ClusterCallCounts({ ...deps, calls });
-  const healthOf = createHealthReader({ counts, callCounts, clock });
+  const penalties = new PenaltyTable({ state, clock, counts, watches, authorizer });
+  const healthOf = createHealthReader({ counts, callCounts, penalties, clock });
   const drainWaits = new DrainWaits(clock, (root, service) => {
     const node = state.tree.get(qualifyPath(root, servicePath(service)));
     return decodeServiceNode(node?.data).fields;
   });
-  return { healthOf, calls, activeRequests, callCounts, drainWaits };
+  const polls = new PollReports({ state, clock, authorizer, drainWaits });
+  return { healthOf, calls, activeRequests, callCounts, penalties, drainWaits, polls };
 }
 
 /** The components that keep state for each connection. */

@@ -647,6 +647,8 @@ function toNamespaceRelative(delivery: Delivery, root: string): Delivery {
     case 'sessionEnded':
     case 'evicted':
     case 'progress':
+    case 'penalties':
+    case 'ping':
     case 'moveTo':
     case 'members':
       return delivery;

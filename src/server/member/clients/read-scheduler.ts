@@ -19,6 +19,7 @@ import type { InstanceCounts } from '../indexes/instance-counts.js';
 import type { OmittedInstances } from '../indexes/omitted-instances.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { Delivery, Failure, ReadRequest, WatchStart } from '../member-api.js';
+import type { PenaltyTable } from '../penalties/penalty-table.js';
 import { executeQuery } from '../queries/queries.js';
 import { estimateResponseBytes, predictResponseBytes } from '../queries/response-size.js';
 import type { HealthReader, VersionReader } from '../queries/service-health.js';
@@ -36,6 +37,7 @@ interface ReadSchedulerDeps {
   readonly routing: RoutingIndex;
   readonly omitted: OmittedInstances;
   readonly healthOf: HealthReader;
+  readonly penalties: Pick<PenaltyTable, 'getCause'>;
   readonly versions: VersionReader;
   readonly authorizer: ReadAuthorizer;
   readonly clock: Clock;
@@ -345,6 +347,7 @@ export class ReadScheduler {
           counts,
           routing,
           healthOf,
+          penalties: this.#deps.penalties,
           versions,
         };
         const response = executeQuery(tree, work.query, queryContext);

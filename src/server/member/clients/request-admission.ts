@@ -47,6 +47,8 @@ import type {
   WatchStart,
   WriteRequest,
 } from '../member-api.js';
+import type { PenaltySignals } from '../penalties/penalty-signals.js';
+import type { PenaltyTable } from '../penalties/penalty-table.js';
 import type { ReadAuthorizer } from '../read-authorizer.js';
 import type { Tuning } from '../tuning-parameters.js';
 import { canWatch } from '../watches/acl-filter.js';
@@ -83,6 +85,8 @@ export interface RequestAdmissionDeps {
   readonly calls: Pick<CallStatsStore, 'recordReport'>;
   readonly activeRequests: Pick<ActiveRequestStore, 'record'>;
   readonly polls: Pick<PollReports, 'record'>;
+  readonly penalties: Pick<PenaltyTable, 'subscribe'>;
+  readonly signals: Pick<PenaltySignals, 'onSignal' | 'enablePings'>;
   readonly authorizer: Pick<ReadAuthorizer, 'checkNamespaceAccess' | 'isOperator'>;
   readonly authzPrecheck: AuthzPrecheck;
 }
@@ -170,6 +174,12 @@ export class RequestAdmission {
         return this.#deps.activeRequests.record(connection, request.instances);
       case 'polls':
         return this.#deps.polls.record(connection, request);
+      case 'signals':
+        for (const signal of request.signals) this.#deps.signals.onSignal(connection, signal);
+        return;
+      case 'optIn':
+        if (request.delivery === 'ping') return this.#deps.signals.enablePings(connection);
+        return this.#deps.penalties.subscribe(connection);
       case 'watch':
         return this.#watch(connection, request);
       case 'unwatch':

@@ -61,6 +61,10 @@ export class SessionTracker {
     this.#connectionsBySession.set(session, connection);
   }
 
+  getConnection(session: SessionId): ClientConnection | undefined {
+    return this.#connectionsBySession.get(session);
+  }
+
   closed(connection: ClientConnection): void {
     this.#removeConnection(connection);
     const { session, epoch } = connection.binding;

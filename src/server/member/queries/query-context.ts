@@ -6,6 +6,7 @@ import type { Registrant } from '../../state/state-tables.js';
 import type { InstanceCounts } from '../indexes/instance-counts.js';
 import type { OmittedInstances } from '../indexes/omitted-instances.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
+import type { PenaltyTable } from '../penalties/penalty-table.js';
 import type { ReadAuthorizer } from '../read-authorizer.js';
 import type { Query, QueryResult } from '../read-query-types.js';
 import type { HealthReader, VersionReader } from './service-health.js';
@@ -28,6 +29,7 @@ export interface QueryContext extends PointReadContext {
   readonly counts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>;
   readonly routing: Pick<RoutingIndex, 'weights' | 'explain'>;
   readonly healthOf: HealthReader;
+  readonly penalties: Pick<PenaltyTable, 'getCause'>;
   readonly versions: VersionReader;
 }
 

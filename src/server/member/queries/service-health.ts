@@ -6,10 +6,12 @@ import type { ServiceHealth } from '../../../common/model/service-health.js';
 import type { VersionSummary } from '../../../common/model/split.js';
 import type { ClusterCallCounts } from '../call-stats/cluster-call-counts.js';
 import type { InstanceCounts } from '../indexes/instance-counts.js';
+import type { PenaltyTable } from '../penalties/penalty-table.js';
 
 interface HealthReaderDeps {
   readonly counts: Pick<InstanceCounts, 'getHealthInput'>;
   readonly callCounts: Pick<ClusterCallCounts, 'getWindow'>;
+  readonly penalties: Pick<PenaltyTable, 'countFailing'>;
   readonly clock: Pick<Clock, 'wallMs'>;
 }
 
@@ -21,7 +23,15 @@ export interface VersionReader {
   summarize(service: string): VersionSummary | undefined;
 }
 
-export function createHealthReader({ counts, callCounts, clock }: HealthReaderDeps): HealthReader {
+export function createHealthReader({
+  counts,
+  callCounts,
+  penalties,
+  clock,
+}: HealthReaderDeps): HealthReader {
   return (service) =>
-    evaluateHealth(counts.getHealthInput(service, clock.wallMs(), callCounts.getWindow(service)));
+    evaluateHealth(
+      counts.getHealthInput(service, clock.wallMs(), callCounts.getWindow(service)),
+      penalties.countFailing(service),
+    );
 }

@@ -14,6 +14,7 @@ import { isAllowedByEntries } from '../../state/acl.js';
 import type { SuspectInfo } from '../../state/service-instance-reader.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
+import type { PenaltyTable } from '../penalties/penalty-table.js';
 import type { Query, QueryResult } from '../read-query-types.js';
 
 type TrafficQuery = Query & { readonly type: 'traffic' };
@@ -22,11 +23,12 @@ interface Context {
   readonly identities: readonly string[];
   readonly root: string;
   readonly routing: Pick<RoutingIndex, 'explain'>;
+  readonly penalties: Pick<PenaltyTable, 'getCause'>;
 }
 
 export function explainTraffic(tree: Tree, query: TrafficQuery, context: Context): QueryResult {
   const { service } = query;
-  const { identities, root, routing } = context;
+  const { identities, root, routing, penalties } = context;
   const unserved = new Map<string, SuspectInfo>();
   for (const suspect of tree.members.suspects(servicePath(service)))
     if (!suspect.isListed && canReadSuspect(tree, suspect, identities))
@@ -49,7 +51,8 @@ export function explainTraffic(tree: Tree, query: TrafficQuery, context: Context
     const instance = suspect ? tree.members.toInstance(suspect.row) : listed;
     if (instance === undefined) continue;
     const explanation = routing.explain(service, instance, listed);
-    instances.push(describeTraffic(instance, explanation, trafficContext));
+    const penalty = penalties.getCause(service, id);
+    instances.push(describeTraffic(instance, explanation, { ...trafficContext, penalty }));
     bytes += Buffer.byteLength(JSON.stringify(instances.at(-1)));
     if (bytes > PAGE_BYTES_MAX && ids.length > 1)
       return { type: 'traffic', instances, nextAfter: id };

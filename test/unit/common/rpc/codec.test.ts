@@ -114,6 +114,7 @@ describe('service definitions', () => {
       'SetState',
       'ReportCheck',
       'CloseRegistration',
+      'AnswerPing',
       'RegisterTtl',
       'DeregisterTtl',
     ]);

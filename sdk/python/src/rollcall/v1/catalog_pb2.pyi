@@ -688,20 +688,22 @@ class InstancesResponse(_message.Message):
     def __init__(self, instances: _Optional[_Iterable[_Union[Instance, _Mapping]]] = ..., revision: _Optional[int] = ..., next_after: _Optional[str] = ...) -> None: ...
 
 class SubscribeRequest(_message.Message):
-    __slots__ = ("service", "filter", "after_revision", "applies_splits", "heartbeat_interval_ms", "with_split_routing")
+    __slots__ = ("service", "filter", "after_revision", "applies_splits", "heartbeat_interval_ms", "with_split_routing", "with_penalties")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     AFTER_REVISION_FIELD_NUMBER: _ClassVar[int]
     APPLIES_SPLITS_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
     WITH_SPLIT_ROUTING_FIELD_NUMBER: _ClassVar[int]
+    WITH_PENALTIES_FIELD_NUMBER: _ClassVar[int]
     service: str
     filter: InstanceFilter
     after_revision: int
     applies_splits: bool
     heartbeat_interval_ms: int
     with_split_routing: bool
-    def __init__(self, service: _Optional[str] = ..., filter: _Optional[_Union[InstanceFilter, _Mapping]] = ..., after_revision: _Optional[int] = ..., applies_splits: _Optional[bool] = ..., heartbeat_interval_ms: _Optional[int] = ..., with_split_routing: _Optional[bool] = ...) -> None: ...
+    with_penalties: bool
+    def __init__(self, service: _Optional[str] = ..., filter: _Optional[_Union[InstanceFilter, _Mapping]] = ..., after_revision: _Optional[int] = ..., applies_splits: _Optional[bool] = ..., heartbeat_interval_ms: _Optional[int] = ..., with_split_routing: _Optional[bool] = ..., with_penalties: _Optional[bool] = ...) -> None: ...
 
 class SplitRouting(_message.Message):
     __slots__ = ("tag", "new_version", "old_versions", "stage", "pins_keys", "hash_seed", "hash_threshold")
@@ -722,7 +724,7 @@ class SplitRouting(_message.Message):
     def __init__(self, tag: _Optional[str] = ..., new_version: _Optional[str] = ..., old_versions: _Optional[_Iterable[str]] = ..., stage: _Optional[str] = ..., pins_keys: _Optional[bool] = ..., hash_seed: _Optional[int] = ..., hash_threshold: _Optional[int] = ...) -> None: ...
 
 class SubscribeResponse(_message.Message):
-    __slots__ = ("snapshot", "changes", "bookmark", "stale", "live", "settings", "split_routing", "release", "heartbeat", "cluster_epoch")
+    __slots__ = ("snapshot", "changes", "bookmark", "stale", "live", "settings", "split_routing", "penalties", "release", "heartbeat", "cluster_epoch")
     SNAPSHOT_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     BOOKMARK_FIELD_NUMBER: _ClassVar[int]
@@ -730,6 +732,7 @@ class SubscribeResponse(_message.Message):
     LIVE_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     SPLIT_ROUTING_FIELD_NUMBER: _ClassVar[int]
+    PENALTIES_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -740,10 +743,11 @@ class SubscribeResponse(_message.Message):
     live: int
     settings: ServiceSettings
     split_routing: SplitRouting
+    penalties: Penalties
     release: _release_pb2.Release
     heartbeat: _tree_pb2.Heartbeat
     cluster_epoch: str
-    def __init__(self, snapshot: _Optional[_Union[InstanceSnapshot, _Mapping]] = ..., changes: _Optional[_Union[InstanceChanges, _Mapping]] = ..., bookmark: _Optional[int] = ..., stale: _Optional[_Union[_tree_pb2.Stale, _Mapping]] = ..., live: _Optional[int] = ..., settings: _Optional[_Union[ServiceSettings, _Mapping]] = ..., split_routing: _Optional[_Union[SplitRouting, _Mapping]] = ..., release: _Optional[_Union[_release_pb2.Release, _Mapping]] = ..., heartbeat: _Optional[_Union[_tree_pb2.Heartbeat, _Mapping]] = ..., cluster_epoch: _Optional[str] = ...) -> None: ...
+    def __init__(self, snapshot: _Optional[_Union[InstanceSnapshot, _Mapping]] = ..., changes: _Optional[_Union[InstanceChanges, _Mapping]] = ..., bookmark: _Optional[int] = ..., stale: _Optional[_Union[_tree_pb2.Stale, _Mapping]] = ..., live: _Optional[int] = ..., settings: _Optional[_Union[ServiceSettings, _Mapping]] = ..., split_routing: _Optional[_Union[SplitRouting, _Mapping]] = ..., penalties: _Optional[_Union[Penalties, _Mapping]] = ..., release: _Optional[_Union[_release_pb2.Release, _Mapping]] = ..., heartbeat: _Optional[_Union[_tree_pb2.Heartbeat, _Mapping]] = ..., cluster_epoch: _Optional[str] = ...) -> None: ...
 
 class InstanceSnapshot(_message.Message):
     __slots__ = ("instances", "revision", "resync", "more", "epoch_changed", "epoch_age_ms", "keep_previous_ms")
@@ -948,18 +952,20 @@ class ExplainTrafficRequest(_message.Message):
     def __init__(self, service: _Optional[str] = ..., consistency: _Optional[_Union[_tree_pb2.Consistency, str]] = ..., min_revision: _Optional[int] = ..., limit: _Optional[int] = ..., after: _Optional[str] = ..., id: _Optional[str] = ...) -> None: ...
 
 class InstanceExplanation(_message.Message):
-    __slots__ = ("id", "receives_traffic", "reasons", "explanation", "hints")
+    __slots__ = ("id", "receives_traffic", "reasons", "explanation", "hints", "penalty")
     ID_FIELD_NUMBER: _ClassVar[int]
     RECEIVES_TRAFFIC_FIELD_NUMBER: _ClassVar[int]
     REASONS_FIELD_NUMBER: _ClassVar[int]
     EXPLANATION_FIELD_NUMBER: _ClassVar[int]
     HINTS_FIELD_NUMBER: _ClassVar[int]
+    PENALTY_FIELD_NUMBER: _ClassVar[int]
     id: str
     receives_traffic: bool
     reasons: _containers.RepeatedScalarFieldContainer[str]
     explanation: str
     hints: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., receives_traffic: _Optional[bool] = ..., reasons: _Optional[_Iterable[str]] = ..., explanation: _Optional[str] = ..., hints: _Optional[_Iterable[str]] = ...) -> None: ...
+    penalty: str
+    def __init__(self, id: _Optional[str] = ..., receives_traffic: _Optional[bool] = ..., reasons: _Optional[_Iterable[str]] = ..., explanation: _Optional[str] = ..., hints: _Optional[_Iterable[str]] = ..., penalty: _Optional[str] = ...) -> None: ...
 
 class ExplainTrafficResponse(_message.Message):
     __slots__ = ("instances", "revision", "next_after")
@@ -1024,7 +1030,7 @@ class ResetPrimaryResponse(_message.Message):
     def __init__(self, revision: _Optional[int] = ...) -> None: ...
 
 class RegisterStreamRequest(_message.Message):
-    __slots__ = ("service", "id", "address", "port", "protocol", "weight", "zone", "tags", "state", "ports", "base_path", "takeover", "session_timeout_ms", "grace_ms", "label", "checks", "host", "if_free", "heartbeat_interval_ms", "hostname", "worker", "listen_address", "route_address", "keep_on_cancel")
+    __slots__ = ("service", "id", "address", "port", "protocol", "weight", "zone", "tags", "state", "ports", "base_path", "takeover", "session_timeout_ms", "grace_ms", "label", "checks", "host", "if_free", "heartbeat_interval_ms", "hostname", "worker", "listen_address", "route_address", "keep_on_cancel", "answers_pings")
     class TagsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1063,6 +1069,7 @@ class RegisterStreamRequest(_message.Message):
     LISTEN_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ROUTE_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     KEEP_ON_CANCEL_FIELD_NUMBER: _ClassVar[int]
+    ANSWERS_PINGS_FIELD_NUMBER: _ClassVar[int]
     service: str
     id: str
     address: str
@@ -1087,23 +1094,26 @@ class RegisterStreamRequest(_message.Message):
     listen_address: str
     route_address: str
     keep_on_cancel: bool
-    def __init__(self, service: _Optional[str] = ..., id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., weight: _Optional[int] = ..., zone: _Optional[str] = ..., tags: _Optional[_Mapping[str, str]] = ..., state: _Optional[_Union[InstanceState, str]] = ..., ports: _Optional[_Mapping[str, int]] = ..., base_path: _Optional[str] = ..., takeover: _Optional[bool] = ..., session_timeout_ms: _Optional[int] = ..., grace_ms: _Optional[int] = ..., label: _Optional[str] = ..., checks: _Optional[_Iterable[_Union[CheckReport, _Mapping]]] = ..., host: _Optional[str] = ..., if_free: _Optional[bool] = ..., heartbeat_interval_ms: _Optional[int] = ..., hostname: _Optional[str] = ..., worker: _Optional[str] = ..., listen_address: _Optional[str] = ..., route_address: _Optional[str] = ..., keep_on_cancel: _Optional[bool] = ...) -> None: ...
+    answers_pings: bool
+    def __init__(self, service: _Optional[str] = ..., id: _Optional[str] = ..., address: _Optional[str] = ..., port: _Optional[int] = ..., protocol: _Optional[str] = ..., weight: _Optional[int] = ..., zone: _Optional[str] = ..., tags: _Optional[_Mapping[str, str]] = ..., state: _Optional[_Union[InstanceState, str]] = ..., ports: _Optional[_Mapping[str, int]] = ..., base_path: _Optional[str] = ..., takeover: _Optional[bool] = ..., session_timeout_ms: _Optional[int] = ..., grace_ms: _Optional[int] = ..., label: _Optional[str] = ..., checks: _Optional[_Iterable[_Union[CheckReport, _Mapping]]] = ..., host: _Optional[str] = ..., if_free: _Optional[bool] = ..., heartbeat_interval_ms: _Optional[int] = ..., hostname: _Optional[str] = ..., worker: _Optional[str] = ..., listen_address: _Optional[str] = ..., route_address: _Optional[str] = ..., keep_on_cancel: _Optional[bool] = ..., answers_pings: _Optional[bool] = ...) -> None: ...
 
 class RegisterStreamResponse(_message.Message):
-    __slots__ = ("instance", "state", "revision", "status", "heartbeat", "cluster_epoch")
+    __slots__ = ("instance", "state", "revision", "status", "ping", "heartbeat", "cluster_epoch")
     INSTANCE_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
+    PING_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_EPOCH_FIELD_NUMBER: _ClassVar[int]
     instance: Instance
     state: InstanceState
     revision: int
     status: RegistrationStatus
+    ping: bool
     heartbeat: _tree_pb2.Heartbeat
     cluster_epoch: str
-    def __init__(self, instance: _Optional[_Union[Instance, _Mapping]] = ..., state: _Optional[_Union[InstanceState, str]] = ..., revision: _Optional[int] = ..., status: _Optional[_Union[RegistrationStatus, str]] = ..., heartbeat: _Optional[_Union[_tree_pb2.Heartbeat, _Mapping]] = ..., cluster_epoch: _Optional[str] = ...) -> None: ...
+    def __init__(self, instance: _Optional[_Union[Instance, _Mapping]] = ..., state: _Optional[_Union[InstanceState, str]] = ..., revision: _Optional[int] = ..., status: _Optional[_Union[RegistrationStatus, str]] = ..., ping: _Optional[bool] = ..., heartbeat: _Optional[_Union[_tree_pb2.Heartbeat, _Mapping]] = ..., cluster_epoch: _Optional[str] = ...) -> None: ...
 
 class SetStateRequest(_message.Message):
     __slots__ = ("service", "id", "state")
@@ -1152,6 +1162,26 @@ class CloseRegistrationResponse(_message.Message):
     REVISION_FIELD_NUMBER: _ClassVar[int]
     revision: int
     def __init__(self, revision: _Optional[int] = ...) -> None: ...
+
+class AnswerPingRequest(_message.Message):
+    __slots__ = ("service", "id")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    id: str
+    def __init__(self, service: _Optional[str] = ..., id: _Optional[str] = ...) -> None: ...
+
+class AnswerPingResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class Penalties(_message.Message):
+    __slots__ = ("service", "ids")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    IDS_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, service: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RegisterTtlRequest(_message.Message):
     __slots__ = ("service", "id", "address", "port", "protocol", "weight", "zone", "tags", "state", "ports", "base_path", "takeover", "ttl_ms", "label", "checks", "host")

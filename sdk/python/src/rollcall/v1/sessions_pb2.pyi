@@ -168,7 +168,7 @@ class AttachRequest(_message.Message):
     def __init__(self, session: _Optional[int] = ..., secret: _Optional[bytes] = ...) -> None: ...
 
 class StreamRequest(_message.Message):
-    __slots__ = ("operations", "acked_seq", "touch", "calls", "bookmark_on_touch", "polls", "label", "leaving", "outlives_client", "active_requests", "heartbeat_interval_ms")
+    __slots__ = ("operations", "acked_seq", "touch", "calls", "bookmark_on_touch", "polls", "label", "leaving", "outlives_client", "active_requests", "heartbeat_interval_ms", "signals", "with_penalties", "answers_pings")
     OPERATIONS_FIELD_NUMBER: _ClassVar[int]
     ACKED_SEQ_FIELD_NUMBER: _ClassVar[int]
     TOUCH_FIELD_NUMBER: _ClassVar[int]
@@ -180,6 +180,9 @@ class StreamRequest(_message.Message):
     OUTLIVES_CLIENT_FIELD_NUMBER: _ClassVar[int]
     ACTIVE_REQUESTS_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
+    SIGNALS_FIELD_NUMBER: _ClassVar[int]
+    WITH_PENALTIES_FIELD_NUMBER: _ClassVar[int]
+    ANSWERS_PINGS_FIELD_NUMBER: _ClassVar[int]
     operations: _containers.RepeatedCompositeFieldContainer[StreamOperation]
     acked_seq: int
     touch: int
@@ -191,7 +194,20 @@ class StreamRequest(_message.Message):
     outlives_client: bool
     active_requests: _traffic_pb2.ActiveRequestReport
     heartbeat_interval_ms: int
-    def __init__(self, operations: _Optional[_Iterable[_Union[StreamOperation, _Mapping]]] = ..., acked_seq: _Optional[int] = ..., touch: _Optional[int] = ..., calls: _Optional[_Union[_traffic_pb2.CallReport, _Mapping]] = ..., bookmark_on_touch: _Optional[bool] = ..., polls: _Optional[_Iterable[_Union[PollInterval, _Mapping]]] = ..., label: _Optional[str] = ..., leaving: _Optional[bool] = ..., outlives_client: _Optional[bool] = ..., active_requests: _Optional[_Union[_traffic_pb2.ActiveRequestReport, _Mapping]] = ..., heartbeat_interval_ms: _Optional[int] = ...) -> None: ...
+    signals: _containers.RepeatedCompositeFieldContainer[InstanceSignal]
+    with_penalties: bool
+    answers_pings: bool
+    def __init__(self, operations: _Optional[_Iterable[_Union[StreamOperation, _Mapping]]] = ..., acked_seq: _Optional[int] = ..., touch: _Optional[int] = ..., calls: _Optional[_Union[_traffic_pb2.CallReport, _Mapping]] = ..., bookmark_on_touch: _Optional[bool] = ..., polls: _Optional[_Iterable[_Union[PollInterval, _Mapping]]] = ..., label: _Optional[str] = ..., leaving: _Optional[bool] = ..., outlives_client: _Optional[bool] = ..., active_requests: _Optional[_Union[_traffic_pb2.ActiveRequestReport, _Mapping]] = ..., heartbeat_interval_ms: _Optional[int] = ..., signals: _Optional[_Iterable[_Union[InstanceSignal, _Mapping]]] = ..., with_penalties: _Optional[bool] = ..., answers_pings: _Optional[bool] = ...) -> None: ...
+
+class InstanceSignal(_message.Message):
+    __slots__ = ("service", "id", "kind")
+    SERVICE_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    service: str
+    id: str
+    kind: str
+    def __init__(self, service: _Optional[str] = ..., id: _Optional[str] = ..., kind: _Optional[str] = ...) -> None: ...
 
 class PollInterval(_message.Message):
     __slots__ = ("service", "interval_ms", "ttl_ms", "is_local", "reader", "is_caching")
@@ -304,7 +320,7 @@ class StreamResponse(_message.Message):
     def __init__(self, items: _Optional[_Iterable[_Union[StreamItem, _Mapping]]] = ..., heartbeat: _Optional[_Union[_tree_pb2.Heartbeat, _Mapping]] = ..., cluster_epoch: _Optional[str] = ...) -> None: ...
 
 class StreamItem(_message.Message):
-    __slots__ = ("response", "watch", "touched", "bookmark", "stale", "live", "ended", "progress", "members", "move_to", "receiving_ms", "share")
+    __slots__ = ("response", "watch", "touched", "bookmark", "stale", "live", "ended", "progress", "members", "move_to", "receiving_ms", "share", "penalties", "ping")
     RESPONSE_FIELD_NUMBER: _ClassVar[int]
     WATCH_FIELD_NUMBER: _ClassVar[int]
     TOUCHED_FIELD_NUMBER: _ClassVar[int]
@@ -317,6 +333,8 @@ class StreamItem(_message.Message):
     MOVE_TO_FIELD_NUMBER: _ClassVar[int]
     RECEIVING_MS_FIELD_NUMBER: _ClassVar[int]
     SHARE_FIELD_NUMBER: _ClassVar[int]
+    PENALTIES_FIELD_NUMBER: _ClassVar[int]
+    PING_FIELD_NUMBER: _ClassVar[int]
     response: OperationResponse
     watch: StreamWatchResponse
     touched: int
@@ -329,7 +347,9 @@ class StreamItem(_message.Message):
     move_to: str
     receiving_ms: int
     share: StreamShareResponse
-    def __init__(self, response: _Optional[_Union[OperationResponse, _Mapping]] = ..., watch: _Optional[_Union[StreamWatchResponse, _Mapping]] = ..., touched: _Optional[int] = ..., bookmark: _Optional[int] = ..., stale: _Optional[_Union[_tree_pb2.Stale, _Mapping]] = ..., live: _Optional[int] = ..., ended: _Optional[_Union[SessionEnded, _Mapping]] = ..., progress: _Optional[bool] = ..., members: _Optional[_Union[MemberAddresses, _Mapping]] = ..., move_to: _Optional[str] = ..., receiving_ms: _Optional[int] = ..., share: _Optional[_Union[StreamShareResponse, _Mapping]] = ...) -> None: ...
+    penalties: _catalog_pb2.Penalties
+    ping: _traffic_pb2.InstanceName
+    def __init__(self, response: _Optional[_Union[OperationResponse, _Mapping]] = ..., watch: _Optional[_Union[StreamWatchResponse, _Mapping]] = ..., touched: _Optional[int] = ..., bookmark: _Optional[int] = ..., stale: _Optional[_Union[_tree_pb2.Stale, _Mapping]] = ..., live: _Optional[int] = ..., ended: _Optional[_Union[SessionEnded, _Mapping]] = ..., progress: _Optional[bool] = ..., members: _Optional[_Union[MemberAddresses, _Mapping]] = ..., move_to: _Optional[str] = ..., receiving_ms: _Optional[int] = ..., share: _Optional[_Union[StreamShareResponse, _Mapping]] = ..., penalties: _Optional[_Union[_catalog_pb2.Penalties, _Mapping]] = ..., ping: _Optional[_Union[_traffic_pb2.InstanceName, _Mapping]] = ...) -> None: ...
 
 class MemberAddresses(_message.Message):
     __slots__ = ("addresses",)

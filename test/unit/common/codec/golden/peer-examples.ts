@@ -231,6 +231,12 @@ export const PEER_MESSAGES = flatten<PeerMessage>({
       reports: [{ identityHash: 4, old: CALL_TIMES, new: { ...CALL_TIMES, failures: 11 } }],
     },
   },
+  overdueCall: { plain: { service: 'web', id: 'a' } },
+  penalty: {
+    none: { service: 'web', id: 'a', cause: 'none' },
+    failing: { service: 'web', id: 'a', cause: 'failing' },
+    unresponsive: { service: 'web', id: 'a', cause: 'unresponsive' },
+  },
 });
 
 const HELLO: PeerHello = {

@@ -1,0 +1,66 @@
+/**
+ * Decides which of a service's shared penalties are in force (`model/shared-penalty.ts`).
+ *
+ * If half of the instances have one, the cause is shared, or the others could not carry the load.
+ * Those penalties are void until they end, so that the last server to recover is not kept idle.
+ */
+import { RateLimiter } from '../../../common/lib/rate-limiter.js';
+import {
+  PENALTY_BURST,
+  PENALTY_INTERVAL_MS,
+  type PenaltyCause,
+} from '../../../common/model/shared-penalty.js';
+
+const LIFETIME_MS = PENALTY_BURST * PENALTY_INTERVAL_MS;
+
+interface Entry {
+  readonly cause: PenaltyCause;
+  readonly expiresAtMs: number;
+  isVoid: boolean;
+}
+
+export class ServicePenalties {
+  readonly #entries = new Map<string, Entry>();
+  /** Limits the additions to `inForce`, each of which costs a message for every caller. */
+  readonly #additions = new RateLimiter(PENALTY_INTERVAL_MS, PENALTY_BURST);
+  #inForce: ReadonlySet<string> = new Set();
+  #updatedAtMs = 0;
+
+  /** The IDs as of the last `select`. The set is replaced when they change. */
+  get inForce(): ReadonlySet<string> {
+    return this.#inForce;
+  }
+
+  /** Returns the cause of a penalty that is in force. */
+  getCause(id: string): PenaltyCause | undefined {
+    return this.#inForce.has(id) ? this.#entries.get(id)?.cause : undefined;
+  }
+
+  has(id: string): boolean {
+    return this.#entries.has(id);
+  }
+
+  /** Returns whether a new object would behave like this one. */
+  isUnused(nowMs: number): boolean {
+    return this.#inForce.size === 0 && nowMs >= this.#updatedAtMs + LIFETIME_MS;
+  }
+
+  /** Raises, renews or ends a penalty. */
+  update(id: string, cause: PenaltyCause | 'none', nowMs: number): void {
+    this.#updatedAtMs = nowMs;
+    const isVoid = this.#entries.get(id)?.isVoid ?? false;
+    if (cause === 'none') this.#entries.delete(id);
+    else this.#entries.set(id, { cause, expiresAtMs: nowMs + LIFETIME_MS, isVoid });
+  }
+
+  select(nowMs: number, upCount: number, isExempt: (id: string) => boolean): void {
+    const [entries, previous] = [this.#entries, this.#inForce];
+    for (const [id, { expiresAtMs }] of entries) if (expiresAtMs <= nowMs) entries.delete(id);
+    if (2 * entries.size >= upCount) for (const entry of entries.values()) entry.isVoid = true;
+    const wanted = [...entries.keys()].filter((id) => !entries.get(id)!.isVoid && !isExempt(id));
+    const kept = wanted.filter((id) => previous.has(id));
+    if (kept.length < wanted.length && this.#additions.tryAcquire(nowMs))
+      this.#inForce = new Set(wanted);
+    else if (kept.length < previous.size) this.#inForce = new Set(kept);
+  }
+}
