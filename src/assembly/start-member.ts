@@ -54,7 +54,12 @@ import { createSnapshotReader } from '../server/member/metrics/scrape-snapshot.j
 import { placeholderStatus } from '../server/member/peers.js';
 import { DEFAULT_TUNING, type Tuning, toMemoryTuning } from '../server/member/tuning-parameters.js';
 import { createFileDisk } from '../server/storage/file-disk.js';
-import { generateMemberId, NO_MEMBERS } from '../server/storage/member-identity.js';
+import {
+  generateMemberId,
+  listPeerAddresses,
+  NO_MEMBERS,
+  toExposure,
+} from '../server/storage/member-identity.js';
 import {
   createCryptoRandom,
   type MemberStorage,
@@ -67,7 +72,7 @@ import {
   createSocketTransport,
   type SocketTransport,
 } from '../server/transport/socket-transport.js';
-import { initializeAccess } from './initial-access.js';
+import { inferExposure, initializeAccess } from './initial-access.js';
 
 /**
  * Handle of a running member. `service` and `protocolServers` belong to the current boot and change
@@ -177,7 +182,7 @@ export interface MemberConfig {
   readonly tls?: MemberTls | undefined;
   /** SHA-256 of the secret of the token `admin`, with which a new cluster enforces access control. */
   readonly initialAdminHash?: string | undefined;
-  /** If true, a cluster that this member bootstraps starts with access control enforced. */
+  /** If true, the member enforces access control on a cluster that is new to the network. */
   readonly isInitiallyEnforced?: boolean;
   readonly dataDir: string;
   readonly initialMembers: readonly InitialMember[];
@@ -375,18 +380,28 @@ async function initializeAccessIfNeeded(
   { onFault }: ApiContext,
 ): Promise<void> {
   const { initialAdminHash: hash, logger } = config;
-  const { isEnforcementPending } = storage.identity!;
-  if (hash === undefined && !isEnforcementPending) return;
-  const controller = new AbortController();
-  const signal = AbortSignal.any([shared.signal, controller.signal]);
-  const hasMode = () => member.core.tree.rbac.has(ROOT, 'mode', '');
-  const context = { service: member, onFault, deps: shared.time };
-  const initialized = initializeAccess(context, { hash, hasMode, logger, signal });
-  const failure = await Promise.race([initialized, member.failed]);
-  controller.abort();
-  if (failure !== undefined) throw failure;
-  if (isEnforcementPending)
-    await storage.writeIdentity({ ...storage.identity!, isEnforcementPending: undefined });
+  const { isEnforcementPending, memberId, exposure: storedExposure } = storage.identity!;
+  // A member that has just joined knows only the addresses of the others.
+  const previousExposure =
+    storedExposure ?? toExposure(listPeerAddresses(member.core.raft.configuration, memberId));
+  const isLeavingLoopback = previousExposure === 'loopback' && config.isInitiallyEnforced === true;
+  if (hash !== undefined || isEnforcementPending || isLeavingLoopback) {
+    const controller = new AbortController();
+    const signal = AbortSignal.any([shared.signal, controller.signal]);
+    const hasMode = () => member.core.tree.rbac.has(ROOT, 'mode', '');
+    const context = { service: member, onFault, deps: shared.time };
+    const options = { hash, isLeavingLoopback, hasMode, logger, signal };
+    const failure = await Promise.race([initializeAccess(context, options), member.failed]);
+    controller.abort();
+    if (failure !== undefined) throw failure;
+  }
+  const exposure = previousExposure === 'network' ? 'network' : toExposure([config.peerListen]);
+  if (isEnforcementPending || exposure !== storedExposure)
+    await storage.writeIdentity({
+      ...storage.identity!,
+      isEnforcementPending: undefined,
+      exposure,
+    });
 }
 
 function startTasks({ config, shared }: StartupContext, { member }: AssembledMember): Cancel {
@@ -452,7 +467,13 @@ async function ensureNoDuplicateProcess(
       `another process is already running as ${name} at ${previousAddress}`,
     );
   const { peerAddress } = describeSelf(config, id);
-  if (peerAddress !== previousAddress) await storage.writeIdentity({ ...identity, peerAddress });
+  // The new address replaces the only evidence of where the member has served so far.
+  const isInferable = identity.clusterEpoch !== undefined && previousAddress !== undefined;
+  const addresses = { listen: config.peerListen, peerAddress };
+  const { exposure = isInferable ? inferExposure(previousAddress, addresses) : undefined } =
+    identity;
+  if (peerAddress !== previousAddress || exposure !== identity.exposure)
+    await storage.writeIdentity({ ...identity, peerAddress, exposure });
 }
 
 /**
@@ -482,13 +503,16 @@ async function findCluster(
   const cluster = await transport.bootstrap(bootstrapOptions);
   if (clusterEpoch !== undefined) return;
   // A member that joins has a new ID, so it is never an initial member, whatever its name.
+  const isInitial = cluster.initialMembers.some(({ id }) => id === identity.memberId);
   const isEnforcementPending =
+    isInitial &&
     config.isInitiallyEnforced === true &&
-    cluster.version >= INITIAL_ENFORCEMENT_VERSION &&
-    cluster.initialMembers.some(({ id }) => id === identity.memberId);
+    cluster.version >= INITIAL_ENFORCEMENT_VERSION;
+  const addresses = [config.peerListen, ...cluster.initialMembers.map((it) => it.peerAddress)];
   await storage.writeIdentity({
     ...identity,
     ...(isEnforcementPending && { isEnforcementPending }),
+    exposure: isInitial ? toExposure(addresses) : undefined,
     clusterEpoch: cluster.clusterEpoch,
     initialConfiguration: { voters: cluster.initialMembers, learners: [] },
     version: cluster.version,

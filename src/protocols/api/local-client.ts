@@ -12,7 +12,13 @@ import { NO_INDEX } from '../../common/model/id-types.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT, REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import { ROOT } from '../../common/model/path.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
-import type { Attachment, Delivery, MemberApi, Request } from '../../server/member/member-api.js';
+import type {
+  Attachment,
+  ConfirmedRisks,
+  Delivery,
+  MemberApi,
+  Request,
+} from '../../server/member/member-api.js';
 import type { Query } from '../../server/member/read-query-types.js';
 import { attachIsolated, type CallContext, type CallSink } from './fault-isolation.js';
 import type { Principal, RequestContext } from './member-fanout.js';
@@ -160,13 +166,13 @@ export class LocalClient implements CallSink {
    * Sends a write in the attached session. `seq` must be one more than that of the session's last
    * write, or 0 without a session.
    */
-  async write(body: CommandBody, seq: number): Promise<SuccessDelivery> {
+  async write(body: CommandBody, seq: number, accepts?: ConfirmedRisks): Promise<SuccessDelivery> {
     const id = ++this.#lastId;
     const timeoutMs = this.#remainingMs;
     // Even closing a session must not happen late, because later requests share the session.
     const request = toWriteRequest(body, { id, seq, timeoutMs, proposalTimeoutMs: timeoutMs });
     if (request instanceof RollcallError) throw request;
-    return this.#submit(request, id);
+    return this.#submit(accepts ? { ...request, accepts } : request, id);
   }
 
   /** Sends a session heartbeat. Resolves once a leader, confirmed by a quorum, has recorded it. */

@@ -7,6 +7,7 @@
  */
 
 import type { Clock, Disk, Random } from '../../common/lib/environment.js';
+import { extractHost, isLoopback } from '../../common/lib/net/address.js';
 import {
   type ClusterEpoch,
   epochFromParts,
@@ -24,6 +25,9 @@ import {
   readStoredJson,
   writeStoredJson,
 } from './checksummed-json-file.js';
+
+/** `loopback` means that only the member's own machine has ever been able to reach the cluster. */
+export type Exposure = 'loopback' | 'network';
 
 export interface Identity {
   readonly memberId: MemberId;
@@ -53,12 +57,29 @@ export interface Identity {
    * has applied an access mode. It serves no client meanwhile, even after a crash.
    */
   readonly isEnforcementPending?: true | undefined;
+  /** Unset until the member has joined, and in the directory of an earlier release. */
+  readonly exposure?: Exposure | undefined;
 }
 
 const IDENTITY_FILE = 'identity.json';
 const MEMBER_ID_QUARTERS = 4;
+const EXPOSURES: readonly Exposure[] = ['loopback', 'network'];
 
 export const NO_MEMBERS: Configuration = { voters: [], learners: [] };
+
+/** Returns the exposure of a cluster that has these HOST:PORT addresses. */
+export function toExposure(addresses: readonly string[]): Exposure {
+  return addresses.every((address) => isLoopback(extractHost(address))) ? 'loopback' : 'network';
+}
+
+export function listPeerAddresses(
+  { voters, learners }: Configuration,
+  except?: MemberId,
+): string[] {
+  return [...voters, ...learners].flatMap(({ id, peerAddress }) =>
+    id === except ? [] : peerAddress,
+  );
+}
 
 /** Generates a member ID from 64 random bits, so that no ID is ever reused. */
 export function generateMemberId(random: Random): MemberId {
@@ -100,7 +121,7 @@ function olderVersionError(version: number): RollcallError {
 
 export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
   const { memberId, clusterEpoch, initialConfiguration, version = FIRST_VERSION } = identity;
-  const { boot, name, peerAddress, forkReason, isEnforcementPending } = identity;
+  const { boot, name, peerAddress, forkReason, isEnforcementPending, exposure } = identity;
   const endedBy = identity.endedBy && formatEpochToken(identity.endedBy);
   const { clusterId, generation, nonce } = clusterEpoch ?? {};
   // In the file, the cluster epoch's nonce is stored under the key `mark`, and the initial
@@ -118,6 +139,7 @@ export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
     forkReason,
     peerAddress,
     isEnforcementPending,
+    exposure,
   });
 }
 
@@ -165,6 +187,7 @@ function parseIdentity(value: unknown): Identity | undefined {
   const endedBy = parseEpochToken(getStringField(value, 'endedBy') ?? '');
   const forkReason = getStringField(value, 'forkReason');
   const isEnforcementPending = getField(value, 'isEnforcementPending') === true;
+  const exposure = EXPOSURES.find((it) => it === getField(value, 'exposure'));
   const member = {
     memberId: asMemberId(memberId),
     initialConfiguration,
@@ -175,6 +198,7 @@ function parseIdentity(value: unknown): Identity | undefined {
     ...(endedBy && { endedBy }),
     ...(forkReason && { forkReason }),
     ...(isEnforcementPending && { isEnforcementPending }),
+    ...(exposure && { exposure }),
   };
   if (clusterId === undefined) return { ...member, clusterEpoch: undefined };
   const generation = getCountField(value, 'generation');

@@ -15,6 +15,10 @@ import { Program } from '../../support/system/languages.js';
 const ADDRESS = '10.0.0.1';
 const ONE_MEMBER = `--initial-members r1=${ADDRESS}:8656`;
 const toPorts = (n: number) => `--client-port ${n}8655 --peer-port ${n}8656 --http-port ${n}8657`;
+const ON_LOOPBACK = '--initial-members r1=127.0.0.1:8656';
+const ON_NETWORK = `--listen ${ADDRESS} ${ONE_MEMBER}`;
+const toServeLine = (name: string, flags: string) =>
+  `serve --name ${name} --data-dir ${name} --tls-cert crt --tls-key key --tls-ca ca.crt ${flags}`;
 
 async function setUp(context: TestContext) {
   skipIfMissing(context, describeMissingNamespaceSupport());
@@ -26,7 +30,7 @@ async function setUp(context: TestContext) {
   const ca = await mintAuthority('rollcall', 1);
   const { cert, key } = await issueMemberCertificate(ca, 'any', {
     cluster: 'rollcall',
-    hosts: [ADDRESS],
+    hosts: [ADDRESS, '127.0.0.1'],
   });
   for (const [name, text] of Object.entries({ 'ca.crt': ca.cert, crt: cert, key }))
     writeFileSync(join(dir, name), text, { mode: 0o600 });
@@ -43,8 +47,7 @@ async function setUp(context: TestContext) {
     return `${program.lines.join('\n')}\n${program.stderr}`;
   };
   const serve = async (name: string, flags: string) => {
-    const tls = '--tls-cert crt --tls-key key --tls-ca ca.crt';
-    const member = start('member', `serve --name ${name} --data-dir ${name} ${tls} ${flags}`);
+    const member = start('member', toServeLine(name, flags));
     await member.until(/^ready/, 0, WAIT_TIMEOUT_MS);
     return member;
   };
@@ -52,7 +55,9 @@ async function setUp(context: TestContext) {
   const visit = (line: string, port = 8655) => run('visitor', `${line} ${connection(port)}`);
   const asOwner = (line: string) =>
     run('member', `${line} ${connection(8655)} --token-file r1/owner.token`);
-  return { dir, run, serve, visit, asOwner };
+  const locally = (line: string) =>
+    run('member', `${line} --endpoints 127.0.0.1:8655 --ca ca.crt`);
+  return { dir, run, serve, visit, asOwner, locally };
 }
 
 const untilLogged = (member: Program, event: string) =>
@@ -114,6 +119,62 @@ test('a restart, a join, a recovery and a restore keep a cluster open', async (c
   rmSync(join(dir, 'r1'), { recursive: true });
   expect(await run('member', 'backup restore all --to r1')).not.toContain('error');
   await expectOpen(await serve('r1', flags));
+});
+
+async function forgetExposure(dataDir: string) {
+  const disk = createFileDisk(dataDir);
+  await writeIdentity(disk, { ...(await readIdentity(disk))!, exposure: undefined });
+}
+
+test.for(['a restart', 'a wildcard address', 'an upgrade', 'a restore', 'a join'])(
+  'a cluster that leaves loopback by %s denies other machines',
+  async (move, context) => {
+    const { dir, run, serve, visit, locally } = await setUp(context);
+    const local = await serve('r1', ON_LOOPBACK);
+    expect(await locally('tree set /secret private --create --timeout 1m')).not.toContain('error');
+    if (move === 'a restore') expect(await locally('backup save all')).not.toContain('error');
+    if (move !== 'a join') await local.kill();
+    if (move === 'an upgrade') await forgetExposure(join(dir, 'r1'));
+    if (move === 'a restore') {
+      rmSync(join(dir, 'r1'), { recursive: true });
+      expect(await run('member', 'backup restore all --to r1')).not.toContain('error');
+    }
+    const flags = {
+      'a wildcard address': `--listen 0.0.0.0 ${ON_LOOPBACK}`,
+      'a join': `--listen ${ADDRESS} ${toPorts(2)} --join 127.0.0.1:8656`,
+    }[move];
+    const [name, port] = move === 'a join' ? ['r2', 28655] : ['r1', 8655];
+    await untilLogged(await serve(name, flags ?? ON_NETWORK), 'access.no_admin');
+    for (const line of ['tree get /secret', 'access token create x --role admin'])
+      expect(await visit(line, port), line).toContain('DENIED');
+    const asOwner = `--endpoints ${ADDRESS}:${port} --ca ca.crt --token-file ${name}/owner.token`;
+    expect(await run('member', `tree list / ${asOwner}`)).toContain('secret');
+  },
+);
+
+test('a cluster that was set to report on loopback leaves it only with --insecure', async (context) => {
+  const { run, serve, visit, locally } = await setUp(context);
+  const local = await serve('r1', ON_LOOPBACK);
+  await locally('access mode report --timeout 1m');
+  await local.kill();
+  for (let attempt = 0; attempt < 2; attempt++)
+    expect(await run('member', toServeLine('r1', ON_NETWORK))).toMatch(/is report.*--insecure/);
+  await (await serve('r1', `${ON_NETWORK} --insecure`)).kill();
+  await serve('r1', ON_NETWORK);
+  expect(await visit('access mode')).toMatch(/^report/);
+});
+
+test('a cluster that has served the network stays open after a start on loopback, and after an upgrade', async (context) => {
+  const { dir, serve, visit } = await setUp(context);
+  const onAll = `--listen 0.0.0.0 ${ON_LOOPBACK}`;
+  for (const flags of [ON_LOOPBACK, `${onAll} --insecure`, ON_LOOPBACK])
+    await (await serve('r1', flags)).kill();
+  for (const flags of [onAll, onAll]) {
+    const member = await serve('r1', flags);
+    expect(await visit('access mode')).toMatch(/^open/);
+    await member.kill();
+    await forgetExposure(join(dir, 'r1'));
+  }
 });
 
 test('enforcing lists the rules that were set without authentication, in all namespaces', async (context) => {

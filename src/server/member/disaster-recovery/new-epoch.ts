@@ -17,7 +17,12 @@ import type {
 import type { Tree } from '../../state/state-machine.js';
 import { StoredDigest } from '../../state/stored-digest.js';
 import type { CheckpointStore } from '../../storage/checkpoint-store.js';
-import { generateMemberId, type Identity } from '../../storage/member-identity.js';
+import {
+  generateMemberId,
+  type Identity,
+  listPeerAddresses,
+  toExposure,
+} from '../../storage/member-identity.js';
 import { createCryptoRandom, openStorage } from '../../storage/open-storage.js';
 import { RESTORE_BATCH_BYTES } from '../limits.js';
 import type { ReplayedState, Survivor } from './surviving-data-dir.js';
@@ -149,12 +154,15 @@ export async function initializeEpoch(
     stored.meta.snapshot,
 ): Promise<void> {
   const initialConfiguration = { voters: [self], learners: [] };
+  // The address of `self` may be a placeholder, which must not pass for that of a local cluster.
+  const exposure = toExposure(listPeerAddresses(stored.meta.snapshot.configuration));
   const identity: Identity = {
     memberId: self.id,
     clusterEpoch,
     initialConfiguration,
     boot: 1,
     name: self.name,
+    ...(exposure === 'network' && { exposure }),
   };
   const storage = await openStorage(directory);
   try {
