@@ -429,13 +429,13 @@ function createContext(options: AgentOptions): AgentContext {
       { ...defaults, cacheDir: join(settings.dataDir, 'cache') },
       mode,
     ),
-    connect: ({ token, delegator, ...options }) =>
+    connect: ({ token, delegator, needsValidToken = false, ...options }) =>
       token === undefined
         ? connectInternal(endpoints, { ...defaults, ...options }, { ...mode, delegator })
         : connectInternal(
             endpoints,
             { ...delegated, ...options, token },
-            { ...mode, isDelegated: true },
+            { ...mode, isDelegated: true, needsValidToken },
           ),
   };
 }

@@ -51,6 +51,8 @@ export interface NetworkAccess {
 export interface AgentClientOptions extends ClientOptions {
   /** The expired token for which the client registers instances with the agent's credentials. */
   readonly delegator?: Delegator | undefined;
+  /** If true, the client loses its lists when its own `token` is unknown or has expired. */
+  readonly needsValidToken?: boolean;
 }
 
 export interface AgentContext {

@@ -5,6 +5,7 @@
 
 import { join } from 'node:path';
 import { Registry } from 'prom-client';
+import { isAuthError } from '../client/core/log.js';
 import type { AgentContext } from './context.js';
 import { createAllowlist } from './proxy/allowlist.js';
 import { openTokenFile } from './token-file.js';
@@ -16,6 +17,14 @@ export interface NetworkOptions {
   readonly allowedNetworks: string;
   /** The file with the token that is used instead of the agent's. */
   readonly tokenFile: string;
+}
+
+/**
+ * Returns whether an error revokes what the listeners have cached. The token of `--listen` is the
+ * only credential of its clients, so they keep nothing without it.
+ */
+export function isListenTokenRefused({ network }: AgentContext, error: unknown): boolean {
+  return network !== undefined && isAuthError(error);
 }
 
 export function createNetworkContext(agent: AgentContext, options: NetworkOptions): AgentContext {
@@ -35,7 +44,7 @@ export function createNetworkContext(agent: AgentContext, options: NetworkOption
     inheritedSockets,
     readConsulToken: token,
     metrics: new Registry(),
-    client: connect({ cacheDir: join(settings.dataDir, 'listen-cache') }),
+    client: connect({ cacheDir: join(settings.dataDir, 'listen-cache'), needsValidToken: true }),
     connect,
     network: {
       host: options.host,

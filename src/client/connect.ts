@@ -59,6 +59,7 @@ export function connect(
  * `isDelegated` means that the token is another program's, which must not gain this host's roles.
  * `dropsDeniedLists` means that the client serves other programs, which must lose what it may no
  * longer read.
+ * `needsValidToken` means that it also loses all lists when its token is unknown or has expired.
  * `delegator` is the expired token whose revocation removes the client's instances.
  * `wrapChannels` lets a test cluster inject faults.
  * @internal
@@ -69,6 +70,7 @@ export function connectInternal(
   {
     isDelegated = false,
     dropsDeniedLists = false,
+    needsValidToken = false,
     delegator = undefined as Delegator | undefined,
     wrapChannels = (open: ChannelFactory) => open,
   } = {},
@@ -92,6 +94,7 @@ export function connectInternal(
     machine: systemHostNetwork,
     onShutdownSignal,
     dropsDeniedLists,
+    removeSavedLists: needsValidToken ? (): void => client.diskCache?.clear() : undefined,
     delegator,
     emitWarning: options.logger === undefined ? createWarningEmitter(log) : undefined,
   };
@@ -100,7 +103,8 @@ export function connectInternal(
   // one.
   const namespaceCacheDir =
     cacheDir && join(cacheDir, normalizeNamespace(namespace || getTokenNamespace(tokenProvider)));
-  return new RollcallClient(deps, { ...config, cacheDir: namespaceCacheDir });
+  const client = new RollcallClient(deps, { ...config, cacheDir: namespaceCacheDir });
+  return client;
 }
 
 function createChannelFactory(

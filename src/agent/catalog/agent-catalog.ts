@@ -32,6 +32,7 @@ import type { ViewSubscription } from '../../protocols/api/cache/materializer.js
 import type { Principal } from '../../protocols/api/member-fanout.js';
 import type { AgentContext } from '../context.js';
 import type { LocalIdentities } from '../local-instances.js';
+import { isListenTokenRefused } from '../network-context.js';
 import { getViewBudget, toViewKey } from '../shared-discovery.js';
 import { AgentRegions } from './agent-regions.js';
 import type { ClusterAvailability } from './cached-reader.js';
@@ -244,10 +245,15 @@ export class AgentCatalog implements CatalogReader<Principal> {
 
   async #fetchNames(): Promise<ServiceNames> {
     const { client } = this.#context;
+    const forgetIfRefused = (error: unknown): undefined => {
+      if (!isListenTokenRefused(this.#context, error)) return;
+      this.#names = new Set();
+      this.#cachedNames = Promise.resolve([]);
+    };
     const services =
       this.availability === 'outage'
         ? undefined
-        : await client.services({ timeoutMs: NAMES_TTL_MS }).catch(() => undefined);
+        : await client.services({ timeoutMs: NAMES_TTL_MS }).catch(forgetIfRefused);
     const names = new Set(services?.map(({ service }) => service) ?? this.#names);
     if (services === undefined) {
       this.#cachedNames ??= client.cachedServices();

@@ -2,12 +2,13 @@
  * A value that no watch covers, and that is therefore fetched from the cluster on demand. An outage
  * leaves the last result, which is stored for a restart.
  */
-import { readFile } from 'node:fs/promises';
+import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
 import { PRIVATE_FILE_MODE } from '../../common/lib/fs/directories.js';
 import type { AgentContext } from '../context.js';
+import { isListenTokenRefused } from '../network-context.js';
 
 /** How long a result is reused by default. */
 export const CACHE_TTL_MS = 1_000;
@@ -63,8 +64,14 @@ export function createCachedReader<Value>(
     );
     isStoring = false;
   };
+  const forgetIfRefused = async (error: unknown) => {
+    if (!isListenTokenRefused(context, error)) return undefined;
+    await rm(getPath(), { force: true }).catch(() => {});
+    value = undefined;
+    storedText = undefined;
+  };
   const refresh = async () => {
-    const result = await fetch().catch(() => undefined);
+    const result = await fetch().catch(forgetIfRefused);
     hasFailed = result === undefined;
     value = result ?? value;
     const text = JSON.stringify(value);

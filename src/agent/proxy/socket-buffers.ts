@@ -1,6 +1,7 @@
 /**
  * Limits and measures the kernel's buffers of a socket, for which `node:net` has no options. Both
- * need Linux and `node:ffi`; elsewhere the buffers are unlimited, and count as empty.
+ * need Linux and the permission to use `node:ffi`; otherwise the buffers are unlimited, and count as
+ * empty.
  */
 import type { Socket } from 'node:net';
 import { UNSENT_BYTES_MAX } from './limits.js';
@@ -14,7 +15,9 @@ const unsentBytesMax = Int32Array.of(UNSENT_BYTES_MAX);
 const memoryInfo = new Uint32Array(WMEM_QUEUED + 1);
 const memoryInfoBytes = Uint32Array.of(memoryInfo.byteLength);
 
-const libc = process.platform === 'linux' ? loadLibc() : undefined;
+// `process.permission` exists only under `--permission`.
+const mayUseFfi = process.permission?.has('ffi') !== false;
+const libc = process.platform === 'linux' && mayUseFfi ? loadLibc() : undefined;
 
 /**
  * Limits the data that waits to be sent, which is otherwise megabytes for each slow reader. Data in

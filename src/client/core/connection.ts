@@ -12,7 +12,7 @@
 import type * as wire from '../../common/gen/index.js';
 import { backoffDelayMs } from '../../common/lib/backoff.js';
 import type { Time } from '../../common/lib/environment.js';
-import { invalidArgument, RollcallError } from '../../common/model/errors.js';
+import { invalidArgument, messageWithoutCode, RollcallError } from '../../common/model/errors.js';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../common/model/limits.js';
 import type { Delegator } from '../../common/model/session.js';
 import type { InstanceSignal } from '../../common/model/shared-penalty.js';
@@ -55,6 +55,11 @@ export interface ConnectionOptions extends SessionStreamDeps {
   /** Human-readable description of the client, attached to its session. */
   readonly label: string;
   readonly delegator?: Delegator | undefined;
+  /**
+   * If set, a token that the cluster does not accept counts as a denial of every watch. The function
+   * removes the lists that the client has saved.
+   */
+  readonly removeSavedLists?: (() => void) | undefined;
   readonly log: ClientLogger;
 }
 
@@ -562,10 +567,19 @@ export class Connection {
     if (!this.#stream.hasReceivedFrame) {
       if (this.watches.size > 0 || (!config.isLazy && id !== undefined))
         this.#refusals.recordIfAuthError(error);
-      this.watches.onRefused(error);
+      this.#refuseWatches(error);
     }
     const isOverdue = mayHaveExpired.value || config.lost !== undefined;
     if (!config.isLazy && (id === undefined || isOverdue)) this.#loseSession(error);
+  }
+
+  #refuseWatches(error: RollcallError): void {
+    const { removeSavedLists } = this.#options;
+    if (removeSavedLists === undefined) return this.watches.onRefused(error);
+    removeSavedLists();
+    this.watches.onRefused(
+      new RollcallError('DENIED', messageWithoutCode(error), { cause: error }),
+    );
   }
 
   /**

@@ -83,6 +83,8 @@ export class DiskCache implements InstanceListCache {
    */
   #isFailing = false;
   #nextCleanupAtMs = 0;
+  /** True until the files have been removed after a call of `clear`. */
+  #mustClear = false;
   /** True while closing, when pending lists are written without delay. */
   #isClosing = false;
   #isClosed = false;
@@ -116,6 +118,16 @@ export class DiskCache implements InstanceListCache {
   /** Returns the names of the cached services that have instances. An unreadable directory has none. */
   listServices(): Promise<readonly string[]> {
     return this.#files.listServices().catch(() => []);
+  }
+
+  /** Deletes all files, also those that no view has opened. An open list is written again. */
+  clear(): void {
+    if (this.#isClosed) return;
+    this.#mustClear = true;
+    for (const entry of this.#entries)
+      if (entry.isEnded === true) this.#entries.delete(entry);
+      else this.#remove(entry);
+    this.#writeTimer.fireBy(this.#deps.time.nowMs());
   }
 
   /** Flushes all lists to disk, waiting at most CLOSE_TIMEOUT_MS. */
@@ -184,12 +196,14 @@ export class DiskCache implements InstanceListCache {
   #startWriting(): Promise<void> {
     this.#writing ??= this.#writeDue().finally(() => {
       this.#writing = undefined;
+      if (this.#mustClear) this.clear();
       for (const entry of this.#entries) if (entry.isDirty) this.#markDirty(entry);
     });
     return this.#writing;
   }
 
   async #writeDue(): Promise<void> {
+    if (this.#mustClear) await this.#removeAllFiles();
     for (const entry of this.#entries) {
       const isDue = this.#isClosing || entry.notBeforeMs <= this.#deps.time.nowMs();
       if (!entry.isDirty || !isDue) continue;
@@ -199,6 +213,13 @@ export class DiskCache implements InstanceListCache {
       if (entry.isEnded === true) this.#entries.delete(entry);
       if (snapshot !== undefined) await this.#write(entry, snapshot);
     }
+  }
+
+  async #removeAllFiles(): Promise<void> {
+    this.#mustClear = false;
+    await this.#files.removeAll().catch((error) => {
+      this.#deps.log.warn({ error }, 'failed to remove the cached instance lists');
+    });
   }
 
   async #removeFile(entry: CacheEntry): Promise<void> {
@@ -351,6 +372,11 @@ export class CacheFileStore {
 
   remove(cacheKey: CacheKey): Promise<void> {
     return this.#remove(getCacheFileName(cacheKey));
+  }
+
+  async removeAll(): Promise<void> {
+    for (const name of (await ignoreNotFound(readdir(this.#dir))) ?? [])
+      if (CACHE_FILE_PATTERN.test(name)) await this.#remove(name);
   }
 
   path(cacheKey: CacheKey): string {

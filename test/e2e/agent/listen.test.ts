@@ -13,9 +13,11 @@ import { describeMissingLoopbackRange } from '../../support/network/loopback.js'
 import { freePorts } from '../../support/network/ports.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 import { skipIfMissing } from '../../support/runner/skip-if-missing.js';
+import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 const [BRIDGE, CONTAINER, EXTERNAL, SERVER] = ['127.0.1.1', '127.0.1.2', '127.0.2.2', '127.0.3.1'];
 const LISTEN = ['--listen', BRIDGE, '--allowed-networks', '127.0.1.0/24'];
+const POLL = { timeout: WAIT_TIMEOUT_MS };
 const LOCAL = { host: '127.0.0.1', localAddress: '127.0.0.1' };
 
 /** Returns the status and the body of the response. */
@@ -99,7 +101,13 @@ test("clients of --listen reach only services, and never with the agent's token"
   expect(await send(metrics, '/readyz', external)).toMatch(/^200/);
   expect(await send(metrics, '/api/v1/services/web')).toMatch(/^404/);
 
+  const listMembers = () => send(consul, '/v1/catalog/service/consul');
+  expect(await listMembers()).toContain('"Address"');
   await client.admin.access.remove('token', 'containers');
+  for (const args of listRequests('web'))
+    await expect.poll(() => send(...args), POLL).toMatch(/^403/);
+  await expect(resolve(dns, 'web', CONTAINER)).rejects.toBeDefined();
+  await expect.poll(listMembers, POLL).not.toContain('"Address"');
   for (const args of listRequests('secret')) expect(await send(...args, LOCAL)).toMatch(/^200/);
   const responses = await Promise.all(listRequests('secret').map((args) => send(...args)));
   for (const response of responses) expect(response).toMatch(/^(401|403|50\d)/);

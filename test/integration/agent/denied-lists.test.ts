@@ -122,19 +122,38 @@ test('neither a restart nor an outage brings a denied list back, and an outage k
   expect(Object.values(billing)).not.toContain(200);
 });
 
-test.each([LISTEN_HOST, '127.0.0.1'])(
-  'on %s, a restart with an unknown token serves the saved lists until a valid one is denied them',
-  async (host) => {
-    const { access, read, restart, tokenFile } = await setUp(host);
-    await restart(() => access.remove('token', 'reader', FORCE));
-    for (const service of ['web', 'billing']) expect(await read(service)).toEqual(ALLOWED);
-    expect(await read('unsaved')).toMatchObject({ lookup: 403, call: 503 });
-    await access.setRole('reader', ['read web']);
+test("a restart with an unknown token of the agent's own serves the saved lists until a valid one is denied them", async () => {
+  const { access, read, restart, tokenFile } = await setUp('127.0.0.1');
+  await restart(() => access.remove('token', 'reader', FORCE));
+  for (const service of ['web', 'billing']) expect(await read(service)).toEqual(ALLOWED);
+  expect(await read('unsaved')).toMatchObject({ lookup: 403, call: 503 });
+  await access.setRole('reader', ['read web']);
+  writeFileSync(tokenFile, await access.createToken('next', { roles: ['reader'] }));
+  await expect.poll(() => read('billing'), POLL).toEqual(DENIED);
+  expect(await read('web')).toMatchObject({ lookup: 200, call: 200 });
+});
+
+test.each(['removed', 'expired'])(
+  'a listen token that is %s ends lookups and calls until it is replaced',
+  async (fate) => {
+    const { access, read, listFiles, tokenFile } = await setUp(LISTEN_HOST);
+    if (fate === 'removed') await access.remove('token', 'reader');
+    else
+      writeFileSync(tokenFile, await access.createToken('reader', { roles: ['reader'], ttlMs: 1 }));
+    for (const service of ['web', 'billing'])
+      await expect.poll(() => read(service), POLL).toEqual(DENIED);
+    await expect.poll(listFiles, POLL).toEqual([]);
     writeFileSync(tokenFile, await access.createToken('next', { roles: ['reader'] }));
-    await expect.poll(() => read('billing'), POLL).toEqual(DENIED);
-    expect(await read('web')).toMatchObject({ lookup: 200, call: 200 });
+    await expect.poll(() => read('web'), POLL).toEqual(ALLOWED);
   },
 );
+
+test('a listen token that was removed during a restart also loses the saved lists that no client has requested', async () => {
+  const { access, read, restart, listFiles } = await setUp(LISTEN_HOST);
+  await restart(() => access.remove('token', 'reader'));
+  await expect.poll(listFiles, POLL).toEqual([]);
+  expect(await read('web')).toEqual(DENIED);
+});
 
 test('a restart with a token that has lost all its roles drops the saved lists', async () => {
   const { access, read, restart, listFiles } = await setUp('127.0.0.1');
