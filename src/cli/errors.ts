@@ -102,7 +102,7 @@ const HINTS: Readonly<Record<ErrorCode, string>> = {
   ID_IN_USE: ID_IN_USE_HINT,
   REPLACED: 'two servers use the same ID: give each its own --id',
   DENIED:
-    'ask an admin for the permission, or use other credentials: see `rollcall access grant --help`',
+    'use other credentials, or ask an admin to add a role with `rollcall access grant IDENTITY ROLE --add`',
   QUOTA_EXCEEDED: '`rollcall quota` and `rollcall tree quota` show the quotas and their usage',
   NO_QUORUM: 'start the members that are down: `rollcall status` lists the unreachable ones',
   TIMEOUT: 'see `rollcall status` and `rollcall members`, then try again',

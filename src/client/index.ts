@@ -115,6 +115,7 @@ export type {
   RuleKind,
   RuleOptions,
   ServiceLoss,
+  SetRolesOptions,
   SignInInfo,
   TokenOptions,
   Verb,

@@ -308,14 +308,17 @@ type SetRuleRequest struct {
 	// Actor recorded in the audit log, along with `reason`.
 	Actor  string `protobuf:"bytes,2,opt,name=actor,proto3" json:"actor,omitempty"`
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Allows a change that deregisters more than 30% of a service's instances. Without this flag,
-	// such a change fails with CONFIRMATION_REQUIRED.
+	// Allows a change that deregisters more than 30% of a service's instances, or takes a lock or a
+	// group from a client that is in it. Otherwise such a change fails with CONFIRMATION_REQUIRED.
 	AllowDeregistrations bool `protobuf:"varint,4,opt,name=allow_deregistrations,json=allowDeregistrations,proto3" json:"allow_deregistrations,omitempty"`
 	// Allows switching to enforce mode even if some members accept unauthenticated peers or are
 	// unreachable. Without this flag, the change fails with CONFIRMATION_REQUIRED.
 	AllowUnauthenticatedPeers bool `protobuf:"varint,5,opt,name=allow_unauthenticated_peers,json=allowUnauthenticatedPeers,proto3" json:"allow_unauthenticated_peers,omitempty"`
-	unknownFields             protoimpl.UnknownFields
-	sizeCache                 protoimpl.SizeCache
+	// If set, the request fails with BAD_VERSION unless the role binding or the token has exactly
+	// these roles now. Cluster versions before 15 ignore it.
+	ExpectedRoles *RoleList `protobuf:"bytes,6,opt,name=expected_roles,json=expectedRoles,proto3" json:"expected_roles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetRuleRequest) Reset() {
@@ -383,6 +386,57 @@ func (x *SetRuleRequest) GetAllowUnauthenticatedPeers() bool {
 	return false
 }
 
+func (x *SetRuleRequest) GetExpectedRoles() *RoleList {
+	if x != nil {
+		return x.ExpectedRoles
+	}
+	return nil
+}
+
+type RoleList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Roles         []string               `protobuf:"bytes,1,rep,name=roles,proto3" json:"roles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoleList) Reset() {
+	*x = RoleList{}
+	mi := &file_rollcall_v1_access_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoleList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoleList) ProtoMessage() {}
+
+func (x *RoleList) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_access_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoleList.ProtoReflect.Descriptor instead.
+func (*RoleList) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RoleList) GetRoles() []string {
+	if x != nil {
+		return x.Roles
+	}
+	return nil
+}
+
 type SetRuleResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
@@ -392,7 +446,7 @@ type SetRuleResponse struct {
 
 func (x *SetRuleResponse) Reset() {
 	*x = SetRuleResponse{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[4]
+	mi := &file_rollcall_v1_access_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -404,7 +458,7 @@ func (x *SetRuleResponse) String() string {
 func (*SetRuleResponse) ProtoMessage() {}
 
 func (x *SetRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[4]
+	mi := &file_rollcall_v1_access_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -417,7 +471,7 @@ func (x *SetRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRuleResponse.ProtoReflect.Descriptor instead.
 func (*SetRuleResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{4}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SetRuleResponse) GetRevision() uint64 {
@@ -434,7 +488,7 @@ type RemoveRuleRequest struct {
 	// Actor recorded in the audit log, along with `reason`.
 	Actor  string `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Allows a removal that deregisters more than 30% of a service's instances, as in SetRuleRequest.
+	// Allows a removal that ends registrations, locks or groups, as in SetRuleRequest.
 	AllowDeregistrations bool `protobuf:"varint,5,opt,name=allow_deregistrations,json=allowDeregistrations,proto3" json:"allow_deregistrations,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
@@ -442,7 +496,7 @@ type RemoveRuleRequest struct {
 
 func (x *RemoveRuleRequest) Reset() {
 	*x = RemoveRuleRequest{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[5]
+	mi := &file_rollcall_v1_access_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -454,7 +508,7 @@ func (x *RemoveRuleRequest) String() string {
 func (*RemoveRuleRequest) ProtoMessage() {}
 
 func (x *RemoveRuleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[5]
+	mi := &file_rollcall_v1_access_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -467,7 +521,7 @@ func (x *RemoveRuleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRuleRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRuleRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{5}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RemoveRuleRequest) GetKind() string {
@@ -514,7 +568,7 @@ type RemoveRuleResponse struct {
 
 func (x *RemoveRuleResponse) Reset() {
 	*x = RemoveRuleResponse{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[6]
+	mi := &file_rollcall_v1_access_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -526,7 +580,7 @@ func (x *RemoveRuleResponse) String() string {
 func (*RemoveRuleResponse) ProtoMessage() {}
 
 func (x *RemoveRuleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[6]
+	mi := &file_rollcall_v1_access_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -539,7 +593,7 @@ func (x *RemoveRuleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRuleResponse.ProtoReflect.Descriptor instead.
 func (*RemoveRuleResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{6}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RemoveRuleResponse) GetRevision() uint64 {
@@ -560,7 +614,7 @@ type PreviewRequest struct {
 
 func (x *PreviewRequest) Reset() {
 	*x = PreviewRequest{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[7]
+	mi := &file_rollcall_v1_access_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -572,7 +626,7 @@ func (x *PreviewRequest) String() string {
 func (*PreviewRequest) ProtoMessage() {}
 
 func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[7]
+	mi := &file_rollcall_v1_access_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -585,7 +639,7 @@ func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewRequest.ProtoReflect.Descriptor instead.
 func (*PreviewRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{7}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PreviewRequest) GetRule() *AccessRule {
@@ -603,15 +657,21 @@ func (x *PreviewRequest) GetRemoved() bool {
 }
 
 type PreviewResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Losses        []*ServiceLoss         `protobuf:"bytes,1,rep,name=losses,proto3" json:"losses,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Losses []*ServiceLoss         `protobuf:"bytes,1,rep,name=losses,proto3" json:"losses,omitempty"`
+	// The paths of the locks, semaphores, elections and groups that a client is in and could no
+	// longer use.
+	Locks *NameSample `protobuf:"bytes,2,opt,name=locks,proto3" json:"locks,omitempty"`
+	// If the rule is a token: the static instances that it may change, as SERVICE/ID. They stay
+	// registered when it is revoked.
+	StaticInstances *NameSample `protobuf:"bytes,3,opt,name=static_instances,json=staticInstances,proto3" json:"static_instances,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PreviewResponse) Reset() {
 	*x = PreviewResponse{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[8]
+	mi := &file_rollcall_v1_access_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -623,7 +683,7 @@ func (x *PreviewResponse) String() string {
 func (*PreviewResponse) ProtoMessage() {}
 
 func (x *PreviewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[8]
+	mi := &file_rollcall_v1_access_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -636,7 +696,7 @@ func (x *PreviewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewResponse.ProtoReflect.Descriptor instead.
 func (*PreviewResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{8}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PreviewResponse) GetLosses() []*ServiceLoss {
@@ -644,6 +704,74 @@ func (x *PreviewResponse) GetLosses() []*ServiceLoss {
 		return x.Losses
 	}
 	return nil
+}
+
+func (x *PreviewResponse) GetLocks() *NameSample {
+	if x != nil {
+		return x.Locks
+	}
+	return nil
+}
+
+func (x *PreviewResponse) GetStaticInstances() *NameSample {
+	if x != nil {
+		return x.StaticInstances
+	}
+	return nil
+}
+
+// The first 100 names of a sorted list.
+type NameSample struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Names []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// The length of the whole list.
+	Count         uint32 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NameSample) Reset() {
+	*x = NameSample{}
+	mi := &file_rollcall_v1_access_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NameSample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NameSample) ProtoMessage() {}
+
+func (x *NameSample) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_access_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NameSample.ProtoReflect.Descriptor instead.
+func (*NameSample) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *NameSample) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *NameSample) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
 }
 
 // The number of instances of a service that a rule change would deregister, out of its total.
@@ -659,7 +787,7 @@ type ServiceLoss struct {
 
 func (x *ServiceLoss) Reset() {
 	*x = ServiceLoss{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[9]
+	mi := &file_rollcall_v1_access_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -671,7 +799,7 @@ func (x *ServiceLoss) String() string {
 func (*ServiceLoss) ProtoMessage() {}
 
 func (x *ServiceLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[9]
+	mi := &file_rollcall_v1_access_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -684,7 +812,7 @@ func (x *ServiceLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceLoss.ProtoReflect.Descriptor instead.
 func (*ServiceLoss) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{9}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ServiceLoss) GetService() string {
@@ -722,7 +850,7 @@ type ExplainRequest struct {
 
 func (x *ExplainRequest) Reset() {
 	*x = ExplainRequest{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[10]
+	mi := &file_rollcall_v1_access_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +862,7 @@ func (x *ExplainRequest) String() string {
 func (*ExplainRequest) ProtoMessage() {}
 
 func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[10]
+	mi := &file_rollcall_v1_access_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +875,7 @@ func (x *ExplainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainRequest.ProtoReflect.Descriptor instead.
 func (*ExplainRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{10}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ExplainRequest) GetIdentities() []string {
@@ -787,7 +915,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[11]
+	mi := &file_rollcall_v1_access_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -799,7 +927,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[11]
+	mi := &file_rollcall_v1_access_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -812,7 +940,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{11}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ExplainResponse) GetAllowed() bool {
@@ -858,7 +986,7 @@ type SignInInfoRequest struct {
 
 func (x *SignInInfoRequest) Reset() {
 	*x = SignInInfoRequest{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[12]
+	mi := &file_rollcall_v1_access_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +998,7 @@ func (x *SignInInfoRequest) String() string {
 func (*SignInInfoRequest) ProtoMessage() {}
 
 func (x *SignInInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[12]
+	mi := &file_rollcall_v1_access_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +1011,7 @@ func (x *SignInInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInInfoRequest.ProtoReflect.Descriptor instead.
 func (*SignInInfoRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{12}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{14}
 }
 
 type SignInInfoResponse struct {
@@ -899,7 +1027,7 @@ type SignInInfoResponse struct {
 
 func (x *SignInInfoResponse) Reset() {
 	*x = SignInInfoResponse{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[13]
+	mi := &file_rollcall_v1_access_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +1039,7 @@ func (x *SignInInfoResponse) String() string {
 func (*SignInInfoResponse) ProtoMessage() {}
 
 func (x *SignInInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[13]
+	mi := &file_rollcall_v1_access_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +1052,7 @@ func (x *SignInInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInInfoResponse.ProtoReflect.Descriptor instead.
 func (*SignInInfoResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{13}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SignInInfoResponse) GetProviders() []*SignInProvider {
@@ -966,7 +1094,7 @@ type SignInProvider struct {
 
 func (x *SignInProvider) Reset() {
 	*x = SignInProvider{}
-	mi := &file_rollcall_v1_access_proto_msgTypes[14]
+	mi := &file_rollcall_v1_access_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -978,7 +1106,7 @@ func (x *SignInProvider) String() string {
 func (*SignInProvider) ProtoMessage() {}
 
 func (x *SignInProvider) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_access_proto_msgTypes[14]
+	mi := &file_rollcall_v1_access_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -991,7 +1119,7 @@ func (x *SignInProvider) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignInProvider.ProtoReflect.Descriptor instead.
 func (*SignInProvider) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{14}
+	return file_rollcall_v1_access_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SignInProvider) GetName() string {
@@ -1057,13 +1185,16 @@ const file_rollcall_v1_access_proto_rawDesc = "" +
 	"\fRulesRequest\"Z\n" +
 	"\rRulesResponse\x12-\n" +
 	"\x05rules\x18\x01 \x03(\v2\x17.rollcall.v1.AccessRuleR\x05rules\x12\x1a\n" +
-	"\brevision\x18\x02 \x01(\x04R\brevision\"\xe0\x01\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\"\x9e\x02\n" +
 	"\x0eSetRuleRequest\x12+\n" +
 	"\x04rule\x18\x01 \x01(\v2\x17.rollcall.v1.AccessRuleR\x04rule\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x123\n" +
 	"\x15allow_deregistrations\x18\x04 \x01(\bR\x14allowDeregistrations\x12>\n" +
-	"\x1ballow_unauthenticated_peers\x18\x05 \x01(\bR\x19allowUnauthenticatedPeers\"-\n" +
+	"\x1ballow_unauthenticated_peers\x18\x05 \x01(\bR\x19allowUnauthenticatedPeers\x12<\n" +
+	"\x0eexpected_roles\x18\x06 \x01(\v2\x15.rollcall.v1.RoleListR\rexpectedRoles\" \n" +
+	"\bRoleList\x12\x14\n" +
+	"\x05roles\x18\x01 \x03(\tR\x05roles\"-\n" +
 	"\x0fSetRuleResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"\x9e\x01\n" +
 	"\x11RemoveRuleRequest\x12\x12\n" +
@@ -1076,9 +1207,15 @@ const file_rollcall_v1_access_proto_rawDesc = "" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"W\n" +
 	"\x0ePreviewRequest\x12+\n" +
 	"\x04rule\x18\x01 \x01(\v2\x17.rollcall.v1.AccessRuleR\x04rule\x12\x18\n" +
-	"\aremoved\x18\x02 \x01(\bR\aremoved\"C\n" +
+	"\aremoved\x18\x02 \x01(\bR\aremoved\"\xb6\x01\n" +
 	"\x0fPreviewResponse\x120\n" +
-	"\x06losses\x18\x01 \x03(\v2\x18.rollcall.v1.ServiceLossR\x06losses\"_\n" +
+	"\x06losses\x18\x01 \x03(\v2\x18.rollcall.v1.ServiceLossR\x06losses\x12-\n" +
+	"\x05locks\x18\x02 \x01(\v2\x17.rollcall.v1.NameSampleR\x05locks\x12B\n" +
+	"\x10static_instances\x18\x03 \x01(\v2\x17.rollcall.v1.NameSampleR\x0fstaticInstances\"8\n" +
+	"\n" +
+	"NameSample\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\"_\n" +
 	"\vServiceLoss\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x18\n" +
@@ -1134,47 +1271,52 @@ func file_rollcall_v1_access_proto_rawDescGZIP() []byte {
 	return file_rollcall_v1_access_proto_rawDescData
 }
 
-var file_rollcall_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_rollcall_v1_access_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_rollcall_v1_access_proto_goTypes = []any{
 	(*AccessRule)(nil),         // 0: rollcall.v1.AccessRule
 	(*RulesRequest)(nil),       // 1: rollcall.v1.RulesRequest
 	(*RulesResponse)(nil),      // 2: rollcall.v1.RulesResponse
 	(*SetRuleRequest)(nil),     // 3: rollcall.v1.SetRuleRequest
-	(*SetRuleResponse)(nil),    // 4: rollcall.v1.SetRuleResponse
-	(*RemoveRuleRequest)(nil),  // 5: rollcall.v1.RemoveRuleRequest
-	(*RemoveRuleResponse)(nil), // 6: rollcall.v1.RemoveRuleResponse
-	(*PreviewRequest)(nil),     // 7: rollcall.v1.PreviewRequest
-	(*PreviewResponse)(nil),    // 8: rollcall.v1.PreviewResponse
-	(*ServiceLoss)(nil),        // 9: rollcall.v1.ServiceLoss
-	(*ExplainRequest)(nil),     // 10: rollcall.v1.ExplainRequest
-	(*ExplainResponse)(nil),    // 11: rollcall.v1.ExplainResponse
-	(*SignInInfoRequest)(nil),  // 12: rollcall.v1.SignInInfoRequest
-	(*SignInInfoResponse)(nil), // 13: rollcall.v1.SignInInfoResponse
-	(*SignInProvider)(nil),     // 14: rollcall.v1.SignInProvider
+	(*RoleList)(nil),           // 4: rollcall.v1.RoleList
+	(*SetRuleResponse)(nil),    // 5: rollcall.v1.SetRuleResponse
+	(*RemoveRuleRequest)(nil),  // 6: rollcall.v1.RemoveRuleRequest
+	(*RemoveRuleResponse)(nil), // 7: rollcall.v1.RemoveRuleResponse
+	(*PreviewRequest)(nil),     // 8: rollcall.v1.PreviewRequest
+	(*PreviewResponse)(nil),    // 9: rollcall.v1.PreviewResponse
+	(*NameSample)(nil),         // 10: rollcall.v1.NameSample
+	(*ServiceLoss)(nil),        // 11: rollcall.v1.ServiceLoss
+	(*ExplainRequest)(nil),     // 12: rollcall.v1.ExplainRequest
+	(*ExplainResponse)(nil),    // 13: rollcall.v1.ExplainResponse
+	(*SignInInfoRequest)(nil),  // 14: rollcall.v1.SignInInfoRequest
+	(*SignInInfoResponse)(nil), // 15: rollcall.v1.SignInInfoResponse
+	(*SignInProvider)(nil),     // 16: rollcall.v1.SignInProvider
 }
 var file_rollcall_v1_access_proto_depIdxs = []int32{
 	0,  // 0: rollcall.v1.RulesResponse.rules:type_name -> rollcall.v1.AccessRule
 	0,  // 1: rollcall.v1.SetRuleRequest.rule:type_name -> rollcall.v1.AccessRule
-	0,  // 2: rollcall.v1.PreviewRequest.rule:type_name -> rollcall.v1.AccessRule
-	9,  // 3: rollcall.v1.PreviewResponse.losses:type_name -> rollcall.v1.ServiceLoss
-	14, // 4: rollcall.v1.SignInInfoResponse.providers:type_name -> rollcall.v1.SignInProvider
-	1,  // 5: rollcall.v1.Access.Rules:input_type -> rollcall.v1.RulesRequest
-	3,  // 6: rollcall.v1.Access.SetRule:input_type -> rollcall.v1.SetRuleRequest
-	5,  // 7: rollcall.v1.Access.RemoveRule:input_type -> rollcall.v1.RemoveRuleRequest
-	7,  // 8: rollcall.v1.Access.Preview:input_type -> rollcall.v1.PreviewRequest
-	10, // 9: rollcall.v1.Access.Explain:input_type -> rollcall.v1.ExplainRequest
-	12, // 10: rollcall.v1.Access.SignInInfo:input_type -> rollcall.v1.SignInInfoRequest
-	2,  // 11: rollcall.v1.Access.Rules:output_type -> rollcall.v1.RulesResponse
-	4,  // 12: rollcall.v1.Access.SetRule:output_type -> rollcall.v1.SetRuleResponse
-	6,  // 13: rollcall.v1.Access.RemoveRule:output_type -> rollcall.v1.RemoveRuleResponse
-	8,  // 14: rollcall.v1.Access.Preview:output_type -> rollcall.v1.PreviewResponse
-	11, // 15: rollcall.v1.Access.Explain:output_type -> rollcall.v1.ExplainResponse
-	13, // 16: rollcall.v1.Access.SignInInfo:output_type -> rollcall.v1.SignInInfoResponse
-	11, // [11:17] is the sub-list for method output_type
-	5,  // [5:11] is the sub-list for method input_type
-	5,  // [5:5] is the sub-list for extension type_name
-	5,  // [5:5] is the sub-list for extension extendee
-	0,  // [0:5] is the sub-list for field type_name
+	4,  // 2: rollcall.v1.SetRuleRequest.expected_roles:type_name -> rollcall.v1.RoleList
+	0,  // 3: rollcall.v1.PreviewRequest.rule:type_name -> rollcall.v1.AccessRule
+	11, // 4: rollcall.v1.PreviewResponse.losses:type_name -> rollcall.v1.ServiceLoss
+	10, // 5: rollcall.v1.PreviewResponse.locks:type_name -> rollcall.v1.NameSample
+	10, // 6: rollcall.v1.PreviewResponse.static_instances:type_name -> rollcall.v1.NameSample
+	16, // 7: rollcall.v1.SignInInfoResponse.providers:type_name -> rollcall.v1.SignInProvider
+	1,  // 8: rollcall.v1.Access.Rules:input_type -> rollcall.v1.RulesRequest
+	3,  // 9: rollcall.v1.Access.SetRule:input_type -> rollcall.v1.SetRuleRequest
+	6,  // 10: rollcall.v1.Access.RemoveRule:input_type -> rollcall.v1.RemoveRuleRequest
+	8,  // 11: rollcall.v1.Access.Preview:input_type -> rollcall.v1.PreviewRequest
+	12, // 12: rollcall.v1.Access.Explain:input_type -> rollcall.v1.ExplainRequest
+	14, // 13: rollcall.v1.Access.SignInInfo:input_type -> rollcall.v1.SignInInfoRequest
+	2,  // 14: rollcall.v1.Access.Rules:output_type -> rollcall.v1.RulesResponse
+	5,  // 15: rollcall.v1.Access.SetRule:output_type -> rollcall.v1.SetRuleResponse
+	7,  // 16: rollcall.v1.Access.RemoveRule:output_type -> rollcall.v1.RemoveRuleResponse
+	9,  // 17: rollcall.v1.Access.Preview:output_type -> rollcall.v1.PreviewResponse
+	13, // 18: rollcall.v1.Access.Explain:output_type -> rollcall.v1.ExplainResponse
+	15, // 19: rollcall.v1.Access.SignInInfo:output_type -> rollcall.v1.SignInInfoResponse
+	14, // [14:20] is the sub-list for method output_type
+	8,  // [8:14] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_rollcall_v1_access_proto_init() }
@@ -1188,7 +1330,7 @@ func file_rollcall_v1_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rollcall_v1_access_proto_rawDesc), len(file_rollcall_v1_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

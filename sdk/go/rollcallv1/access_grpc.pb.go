@@ -42,7 +42,7 @@ type AccessClient interface {
 	SetRule(ctx context.Context, in *SetRuleRequest, opts ...grpc.CallOption) (*SetRuleResponse, error)
 	// Deletes the access rule with the given kind and name.
 	RemoveRule(ctx context.Context, in *RemoveRuleRequest, opts ...grpc.CallOption) (*RemoveRuleResponse, error)
-	// Dry run of a rule change. Returns how many instances it would deregister, without applying it.
+	// Dry run of a rule change. Returns the instances and locks that it would end.
 	Preview(ctx context.Context, in *PreviewRequest, opts ...grpc.CallOption) (*PreviewResponse, error)
 	// Checks whether the given identities may perform an action, and returns the rule that decides
 	// it.
@@ -132,7 +132,7 @@ type AccessServer interface {
 	SetRule(context.Context, *SetRuleRequest) (*SetRuleResponse, error)
 	// Deletes the access rule with the given kind and name.
 	RemoveRule(context.Context, *RemoveRuleRequest) (*RemoveRuleResponse, error)
-	// Dry run of a rule change. Returns how many instances it would deregister, without applying it.
+	// Dry run of a rule change. Returns the instances and locks that it would end.
 	Preview(context.Context, *PreviewRequest) (*PreviewResponse, error)
 	// Checks whether the given identities may perform an action, and returns the rule that decides
 	// it.

@@ -2068,9 +2068,13 @@ type DrainHostRequest struct {
 	// Expiry time of the drain in Unix milliseconds. If 0, it applies until it is lifted.
 	Until uint64 `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`
 	// If true, drains the host even if it is unknown or has the last capacity of a service.
-	Force         bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Force bool `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`
+	// Types that are valid to be assigned to OverrideRevisionSet:
+	//
+	//	*DrainHostRequest_OverrideRevision
+	OverrideRevisionSet isDrainHostRequest_OverrideRevisionSet `protobuf_oneof:"override_revision_set"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *DrainHostRequest) Reset() {
@@ -2137,6 +2141,34 @@ func (x *DrainHostRequest) GetForce() bool {
 	}
 	return false
 }
+
+func (x *DrainHostRequest) GetOverrideRevisionSet() isDrainHostRequest_OverrideRevisionSet {
+	if x != nil {
+		return x.OverrideRevisionSet
+	}
+	return nil
+}
+
+func (x *DrainHostRequest) GetOverrideRevision() uint64 {
+	if x != nil {
+		if x, ok := x.OverrideRevisionSet.(*DrainHostRequest_OverrideRevision); ok {
+			return x.OverrideRevision
+		}
+	}
+	return 0
+}
+
+type isDrainHostRequest_OverrideRevisionSet interface {
+	isDrainHostRequest_OverrideRevisionSet()
+}
+
+type DrainHostRequest_OverrideRevision struct {
+	// If set, the request fails with BAD_VERSION unless this is the `revision` of the host's drain,
+	// or 0 if it has none. Cluster versions before 15 ignore it.
+	OverrideRevision uint64 `protobuf:"varint,6,opt,name=override_revision,json=overrideRevision,proto3,oneof"`
+}
+
+func (*DrainHostRequest_OverrideRevision) isDrainHostRequest_OverrideRevisionSet() {}
 
 type DrainHostResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2319,12 +2351,16 @@ func (x *UndrainHostResponse) GetRevision() uint64 {
 }
 
 type RemoveHostRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
-	Actor         string                 `protobuf:"bytes,2,opt,name=actor,proto3" json:"actor,omitempty"`
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Host   string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Actor  string                 `protobuf:"bytes,2,opt,name=actor,proto3" json:"actor,omitempty"`
+	Reason string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Types that are valid to be assigned to OverrideRevisionSet:
+	//
+	//	*RemoveHostRequest_OverrideRevision
+	OverrideRevisionSet isRemoveHostRequest_OverrideRevisionSet `protobuf_oneof:"override_revision_set"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *RemoveHostRequest) Reset() {
@@ -2377,6 +2413,34 @@ func (x *RemoveHostRequest) GetReason() string {
 	}
 	return ""
 }
+
+func (x *RemoveHostRequest) GetOverrideRevisionSet() isRemoveHostRequest_OverrideRevisionSet {
+	if x != nil {
+		return x.OverrideRevisionSet
+	}
+	return nil
+}
+
+func (x *RemoveHostRequest) GetOverrideRevision() uint64 {
+	if x != nil {
+		if x, ok := x.OverrideRevisionSet.(*RemoveHostRequest_OverrideRevision); ok {
+			return x.OverrideRevision
+		}
+	}
+	return 0
+}
+
+type isRemoveHostRequest_OverrideRevisionSet interface {
+	isRemoveHostRequest_OverrideRevisionSet()
+}
+
+type RemoveHostRequest_OverrideRevision struct {
+	// If set, the request fails with BAD_VERSION if the host has a drain with another `revision`.
+	// Cluster versions before 15 ignore it.
+	OverrideRevision uint64 `protobuf:"varint,4,opt,name=override_revision,json=overrideRevision,proto3,oneof"`
+}
+
+func (*RemoveHostRequest_OverrideRevision) isRemoveHostRequest_OverrideRevisionSet() {}
 
 type RemoveHostResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5578,13 +5642,17 @@ func (x *DropSuspectsResponse) GetInstances() uint32 {
 }
 
 type PromoteRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Service       string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	Actor         string                 `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
-	Reason        string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	Id      string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Actor   string                 `protobuf:"bytes,3,opt,name=actor,proto3" json:"actor,omitempty"`
+	Reason  string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Types that are valid to be assigned to ExpectedPrimarySet:
+	//
+	//	*PromoteRequest_ExpectedPrimary
+	ExpectedPrimarySet isPromoteRequest_ExpectedPrimarySet `protobuf_oneof:"expected_primary_set"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *PromoteRequest) Reset() {
@@ -5644,6 +5712,34 @@ func (x *PromoteRequest) GetReason() string {
 	}
 	return ""
 }
+
+func (x *PromoteRequest) GetExpectedPrimarySet() isPromoteRequest_ExpectedPrimarySet {
+	if x != nil {
+		return x.ExpectedPrimarySet
+	}
+	return nil
+}
+
+func (x *PromoteRequest) GetExpectedPrimary() string {
+	if x != nil {
+		if x, ok := x.ExpectedPrimarySet.(*PromoteRequest_ExpectedPrimary); ok {
+			return x.ExpectedPrimary
+		}
+	}
+	return ""
+}
+
+type isPromoteRequest_ExpectedPrimarySet interface {
+	isPromoteRequest_ExpectedPrimarySet()
+}
+
+type PromoteRequest_ExpectedPrimary struct {
+	// If set, the request fails with BAD_VERSION if it would replace a primary with another ID. If
+	// empty, it may replace none. Cluster versions before 15 ignore it.
+	ExpectedPrimary string `protobuf:"bytes,5,opt,name=expected_primary,json=expectedPrimary,proto3,oneof"`
+}
+
+func (*PromoteRequest_ExpectedPrimary) isPromoteRequest_ExpectedPrimarySet() {}
 
 type PromoteResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7748,13 +7844,15 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x05hosts\x18\x01 \x03(\v2\x11.rollcall.v1.HostR\x05hosts\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1d\n" +
 	"\n" +
-	"next_after\x18\x03 \x01(\tR\tnextAfter\"\x80\x01\n" +
+	"next_after\x18\x03 \x01(\tR\tnextAfter\"\xc8\x01\n" +
 	"\x10DrainHostRequest\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05until\x18\x04 \x01(\x04R\x05until\x12\x14\n" +
-	"\x05force\x18\x05 \x01(\bR\x05force\"/\n" +
+	"\x05force\x18\x05 \x01(\bR\x05force\x12-\n" +
+	"\x11override_revision\x18\x06 \x01(\x04H\x00R\x10overrideRevisionB\x17\n" +
+	"\x15override_revision_set\"/\n" +
 	"\x11DrainHostResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"\x9e\x01\n" +
 	"\x12UndrainHostRequest\x12\x12\n" +
@@ -7764,11 +7862,13 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x11override_revision\x18\x04 \x01(\x04H\x00R\x10overrideRevisionB\x17\n" +
 	"\x15override_revision_set\"1\n" +
 	"\x13UndrainHostResponse\x12\x1a\n" +
-	"\brevision\x18\x01 \x01(\x04R\brevision\"U\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\"\x9d\x01\n" +
 	"\x11RemoveHostRequest\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"0\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12-\n" +
+	"\x11override_revision\x18\x04 \x01(\x04H\x00R\x10overrideRevisionB\x17\n" +
+	"\x15override_revision_set\"0\n" +
 	"\x12RemoveHostResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"\xb4\x01\n" +
 	"\x13PreviewDrainRequest\x12\x12\n" +
@@ -8034,12 +8134,14 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"P\n" +
 	"\x14DropSuspectsResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1c\n" +
-	"\tinstances\x18\x02 \x01(\rR\tinstances\"h\n" +
+	"\tinstances\x18\x02 \x01(\rR\tinstances\"\xad\x01\n" +
 	"\x0ePromoteRequest\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
 	"\x05actor\x18\x03 \x01(\tR\x05actor\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason\"-\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\x12+\n" +
+	"\x10expected_primary\x18\x05 \x01(\tH\x00R\x0fexpectedPrimaryB\x16\n" +
+	"\x14expected_primary_set\"-\n" +
 	"\x0fPromoteResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"]\n" +
 	"\x13ResetPrimaryRequest\x12\x18\n" +
@@ -8561,8 +8663,14 @@ func file_rollcall_v1_catalog_proto_init() {
 	file_rollcall_v1_catalog_proto_msgTypes[9].OneofWrappers = []any{
 		(*RemoveOverrideRequest_OverrideRevision)(nil),
 	}
+	file_rollcall_v1_catalog_proto_msgTypes[21].OneofWrappers = []any{
+		(*DrainHostRequest_OverrideRevision)(nil),
+	}
 	file_rollcall_v1_catalog_proto_msgTypes[23].OneofWrappers = []any{
 		(*UndrainHostRequest_OverrideRevision)(nil),
+	}
+	file_rollcall_v1_catalog_proto_msgTypes[25].OneofWrappers = []any{
+		(*RemoveHostRequest_OverrideRevision)(nil),
 	}
 	file_rollcall_v1_catalog_proto_msgTypes[45].OneofWrappers = []any{
 		(*SubscribeResponse_Snapshot)(nil),
@@ -8577,6 +8685,9 @@ func file_rollcall_v1_catalog_proto_init() {
 	file_rollcall_v1_catalog_proto_msgTypes[49].OneofWrappers = []any{
 		(*RegisterRequest_Weight)(nil),
 		(*RegisterRequest_Maintenance)(nil),
+	}
+	file_rollcall_v1_catalog_proto_msgTypes[62].OneofWrappers = []any{
+		(*PromoteRequest_ExpectedPrimary)(nil),
 	}
 	file_rollcall_v1_catalog_proto_msgTypes[66].OneofWrappers = []any{
 		(*RegisterStreamRequest_Weight)(nil),

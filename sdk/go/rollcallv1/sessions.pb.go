@@ -804,10 +804,14 @@ type RevokeSessionRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	// Actor recorded in the audit log, along with `reason`.
-	Actor         string `protobuf:"bytes,2,opt,name=actor,proto3" json:"actor,omitempty"`
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Actor  string `protobuf:"bytes,2,opt,name=actor,proto3" json:"actor,omitempty"`
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Types that are valid to be assigned to NodesRevisionSet:
+	//
+	//	*RevokeSessionRequest_NodesRevision
+	NodesRevisionSet isRevokeSessionRequest_NodesRevisionSet `protobuf_oneof:"nodes_revision_set"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RevokeSessionRequest) Reset() {
@@ -860,6 +864,35 @@ func (x *RevokeSessionRequest) GetReason() string {
 	}
 	return ""
 }
+
+func (x *RevokeSessionRequest) GetNodesRevisionSet() isRevokeSessionRequest_NodesRevisionSet {
+	if x != nil {
+		return x.NodesRevisionSet
+	}
+	return nil
+}
+
+func (x *RevokeSessionRequest) GetNodesRevision() uint64 {
+	if x != nil {
+		if x, ok := x.NodesRevisionSet.(*RevokeSessionRequest_NodesRevision); ok {
+			return x.NodesRevision
+		}
+	}
+	return 0
+}
+
+type isRevokeSessionRequest_NodesRevisionSet interface {
+	isRevokeSessionRequest_NodesRevisionSet()
+}
+
+type RevokeSessionRequest_NodesRevision struct {
+	// If set, the request fails with BAD_VERSION if the session owns a node that was created or
+	// registered after this revision, such as that of a GetSessionResponse. Cluster versions before
+	// 15 ignore it.
+	NodesRevision uint64 `protobuf:"varint,4,opt,name=nodes_revision,json=nodesRevision,proto3,oneof"`
+}
+
+func (*RevokeSessionRequest_NodesRevision) isRevokeSessionRequest_NodesRevisionSet() {}
 
 type RevokeSessionResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -2785,11 +2818,13 @@ const file_rollcall_v1_sessions_proto_rawDesc = "" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x1d\n" +
 	"\n" +
-	"next_after\x18\x04 \x01(\tR\tnextAfter\"^\n" +
+	"next_after\x18\x04 \x01(\tR\tnextAfter\"\x9d\x01\n" +
 	"\x14RevokeSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"I\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12'\n" +
+	"\x0enodes_revision\x18\x04 \x01(\x04H\x00R\rnodesRevisionB\x14\n" +
+	"\x12nodes_revision_set\"I\n" +
 	"\x15RevokeSessionResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\"A\n" +
@@ -3099,6 +3134,9 @@ func file_rollcall_v1_sessions_proto_init() {
 	file_rollcall_v1_errors_proto_init()
 	file_rollcall_v1_traffic_proto_init()
 	file_rollcall_v1_tree_proto_init()
+	file_rollcall_v1_sessions_proto_msgTypes[11].OneofWrappers = []any{
+		(*RevokeSessionRequest_NodesRevision)(nil),
+	}
 	file_rollcall_v1_sessions_proto_msgTypes[17].OneofWrappers = []any{
 		(*StreamOperation_Open)(nil),
 		(*StreamOperation_Attach)(nil),

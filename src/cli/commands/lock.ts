@@ -502,7 +502,9 @@ function grantPath(path: string): string {
 function formatGrantHint(identity: string, path: string): string {
   const resource = grantPath(path);
   const rules = [`read ${resource}`, `write ${resource}`];
-  const define = inlineCommand`rollcall access role set locker ${rules}`;
-  const grant = inlineCommand`rollcall access grant ${identity} ROLE locker`;
-  return `an admin can allow it: ${define}, then ${grant}, where ROLE is its current role: roles that are not listed are revoked`;
+  // `role set` replaces the grants of a role, so the role of each path has a name of its own.
+  const role = `locker${resource.replaceAll('/', ':')}`;
+  const define = inlineCommand`rollcall access role set ${role} ${rules}`;
+  const grant = inlineCommand`rollcall access grant ${identity} ${role} --add`;
+  return `an admin can allow it: ${define}, then ${grant}`;
 }

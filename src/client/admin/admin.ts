@@ -504,11 +504,14 @@ const SECRET_BYTES = 32;
 export function createAccessApi(rpc: AdminRpc, namespace: string): api.AccessAdmin {
   const setRule = async (
     rule: Outgoing<wire.AccessRule>,
-    options: api.AccessModeOptions = {},
+    options: api.AccessModeOptions & api.SetRolesOptions = {},
   ): Promise<number> => {
-    checkOptions(rule.kind === 'mode' ? 'setMode' : 'access write', options);
-    const { allowDeregistrations, allowUnauthenticatedPeers } = options;
-    const request = { rule, allowDeregistrations, allowUnauthenticatedPeers };
+    const schema = rule.kind === 'holder' ? 'setRoles' : 'access write';
+    checkOptions(rule.kind === 'mode' ? 'setMode' : schema, options);
+    const { allowDeregistrations, allowUnauthenticatedPeers, expectedRoles: roles } = options;
+    check('expectedRoles', roles === undefined || Array.isArray(roles), 'an array');
+    const expectedRoles = roles && { roles };
+    const request = { rule, allowDeregistrations, allowUnauthenticatedPeers, expectedRoles };
     return (await rpc.write(services.Access.SetRule, request, options)).revision;
   };
   return {
@@ -559,7 +562,14 @@ function resolveTokenRoles({ service, roles = [] }: api.TokenOptions): readonly 
 
 function createAccessQueries(
   rpc: AdminRpc,
-): Pick<api.AccessAdmin, 'rules' | 'preview' | 'explain' | 'signInInfo'> {
+): Pick<api.AccessAdmin, 'rules' | 'preview' | 'previewAll' | 'explain' | 'signInInfo'> {
+  const previewAll: api.AccessAdmin['previewAll'] = async (change, options = {}) => {
+    checkObject('change', change);
+    checkOptions('rule change', change);
+    checkOptions('admin read', options);
+    const { removed, ...rule } = change;
+    return rpc.read(services.Access.Preview, { rule, removed }, options);
+  };
   return {
     async signInInfo(options = {}) {
       checkOptions('admin read', options);
@@ -569,13 +579,8 @@ function createAccessQueries(
       checkOptions('admin read', options);
       return (await rpc.read(services.Access.Rules, {}, options)).rules.map(toRuleView);
     },
-    async preview(change, options = {}) {
-      checkObject('change', change);
-      checkOptions('rule change', change);
-      checkOptions('admin read', options);
-      const { removed, ...rule } = change;
-      return (await rpc.read(services.Access.Preview, { rule, removed }, options)).losses;
-    },
+    previewAll,
+    preview: async (change, options) => (await previewAll(change, options)).losses,
     async explain(request, options = {}) {
       checkOptions('explain', request);
       checkOptions('admin read', options);

@@ -1,5 +1,10 @@
 /** Public types for managing role-based access control (RBAC). */
-import type { AccessRule, ServiceLoss, SignInInfoResponse } from '../../common/gen/index.js';
+import type {
+  AccessRule,
+  PreviewResponse,
+  ServiceLoss,
+  SignInInfoResponse,
+} from '../../common/gen/index.js';
 import type { AccessMode, RuleKind, Verb } from '../../common/model/access.js';
 import type { AuditInfo, CallOptions, RevisionNumber } from './tree.js';
 
@@ -50,10 +55,19 @@ export type { ServiceLoss };
  */
 export interface RuleOptions extends CallOptions, AuditInfo {
   /**
-   * Allows a change that deregisters more than 30% of a service's instances. Use `preview` to see
-   * the affected services. Default: false.
+   * Allows a change that deregisters more than 30% of a service's instances, or takes a lock or a
+   * group from a client that is in it. Use `preview` to see the affected services. Default: false.
    */
   readonly allowDeregistrations?: boolean | undefined;
+}
+
+/** Options for replacing the roles of an identity. */
+export interface SetRolesOptions extends RuleOptions {
+  /**
+   * If set, the call fails with BAD_VERSION unless the identity has exactly these roles now. Use it
+   * to add a role without undoing a concurrent change. Cluster versions before 15 ignore it.
+   */
+  readonly expectedRoles?: readonly string[] | undefined;
 }
 
 /** Options for changing the access control mode. */
@@ -88,7 +102,7 @@ export interface AccessAdmin {
   setRoles(
     identity: string,
     roles: readonly string[],
-    options?: RuleOptions,
+    options?: SetRolesOptions,
   ): Promise<RevisionNumber>;
   /**
    * Adds or replaces a trusted JWT issuer. Clients that present one of its JWTs get the identity
@@ -114,6 +128,11 @@ export interface AccessAdmin {
    * register and be deregistered.
    */
   preview(change: RuleChange, options?: CallOptions): Promise<readonly ServiceLoss[]>;
+  /**
+   * Like `preview`, with the affected locks and static instances.
+   * @internal
+   */
+  previewAll(change: RuleChange, options?: CallOptions): Promise<PreviewResponse>;
   /**
    * Checks whether the given identities may perform an action on a path. If `identities` is
    * omitted, checks this client.

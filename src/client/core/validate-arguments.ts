@@ -354,6 +354,7 @@ const OPTIONS_BY_CALL = {
   } satisfies OptionSchemaFor<api.HostsOptions>,
   'admin write': { ...CALL_OPTIONS, ...AUDIT_OPTIONS },
   'access write': RULE_OPTIONS,
+  setRoles: { ...RULE_OPTIONS, expectedRoles: true } satisfies OptionSchemaFor<api.SetRolesOptions>,
   setMode: {
     ...RULE_OPTIONS,
     allowUnauthenticatedPeers: true,

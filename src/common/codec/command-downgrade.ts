@@ -20,6 +20,15 @@ const REPORTING_KINDS: ReadonlySet<CommandKind> = new Set([
 
 const OVERRIDE_KINDS: ReadonlySet<CommandKind> = new Set(['setOverride', 'undrainHost']);
 
+/** The preconditions that cluster version 15 added, by command. */
+const VERSION_15_PRECONDITIONS: Partial<Record<CommandKind, string>> = {
+  setRule: 'expectedRoles',
+  promote: 'expectedPrimary',
+  drainHost: 'overrideRevision',
+  removeHost: 'overrideRevision',
+  revokeSession: 'nodesRevision',
+};
+
 /** Returns a valid encoded body without the fields that the cluster version does not have. */
 export function downgradeBody(kind: CommandKind, body: Uint8Array, version: number): Uint8Array {
   if (version >= DELEGATOR_VERSION) return body;
@@ -28,10 +37,13 @@ export function downgradeBody(kind: CommandKind, body: Uint8Array, version: numb
 }
 
 /**
- * Removes a set's `createAs`, and the delegator of a new session, which then has the one that its
- * label encodes.
+ * Removes a precondition, a set's `createAs`, and the delegator of a new session, which then has the
+ * one that its label encodes.
  */
 function toVersion14(kind: CommandKind, body: Uint8Array): Uint8Array {
+  const precondition = VERSION_15_PRECONDITIONS[kind];
+  if (precondition !== undefined)
+    return encodeBody({ ...decodeBody(kind, new ByteReader(body)), [precondition]: undefined });
   if (kind !== 'openSession' && kind !== 'set') return body;
   const decoded = decodeBody(kind, new ByteReader(body));
   if ('createAs' in decoded) return encodeBody({ ...decoded, createAs: undefined });

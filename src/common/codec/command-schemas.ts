@@ -37,7 +37,7 @@ import {
 } from './instance-extension.js';
 import { LOCK_SESSION_SPEC } from './key-locks.js';
 import { RELEASE_BYTES_MAX, SETTINGS_BYTES_MAX } from './limits.js';
-import { RULE, RULE_NAME } from './rbac-rule.js';
+import { EXPECTED_ROLES, RULE, RULE_NAME } from './rbac-rule.js';
 import { IMPORT_UPDATES, LINK_ENDPOINTS, LINK_SERVICES, REGION } from './regions.js';
 import { optional, structCodec, trailing } from './struct-codec.js';
 
@@ -64,6 +64,11 @@ const SERVICE = { ...NAME };
 const FULL_PATH = { ...PATH, validate: validateQualifiedPath };
 const FULL_SERVICE = { ...NAME, validate: validateQualifiedName };
 const REGISTRATION = { service: SERVICE, id: NAME, incarnation: COUNT };
+/** An instance ID in a precondition. It is empty if no instance is expected. */
+const EXPECTED_ID: field.Field<string | undefined> = {
+  ...trailing(NAME),
+  validate: (id, ...context) => (id ? NAME.validate?.(id, ...context) : undefined),
+};
 /** The registration in a command that opens a session. It is encoded like a command of its own. */
 const FIRST_REGISTRATION: field.Field<FirstRegistration | undefined> = {
   ...trailing(
@@ -160,7 +165,7 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   setAcl: { path: PATH, version: VERSION, acl: ACL },
   setQuota: { path: PATH, limits: field.QUOTA_LIMITS, actor: TEXT, reason: TEXT },
   reap: { path: FULL_PATH, createRevision: COUNT, modifyRevision: COUNT, createCount: COUNT },
-  revokeSession: { session: COUNT, actor: TEXT, reason: TEXT },
+  revokeSession: { session: COUNT, actor: TEXT, reason: TEXT, nodesRevision: trailing(COUNT) },
   expireOverride: { service: FULL_SERVICE, id: NAME, revision: COUNT },
   setSettings: {
     service: SERVICE,
@@ -172,7 +177,13 @@ const COMMAND_SCHEMAS: CommandSchemas = {
   markDigest: {},
   raiseVersion: { version: COUNT },
   upgrade: { version: COUNT, isAuto: FLAG, actor: TEXT, reason: TEXT },
-  setRule: { name: RULE_NAME, rule: RULE, actor: TEXT, reason: TEXT },
+  setRule: {
+    name: RULE_NAME,
+    rule: RULE,
+    actor: TEXT,
+    reason: TEXT,
+    expectedRoles: EXPECTED_ROLES,
+  },
   removeRule: { ruleKind: field.oneOf(...RULE_KINDS), name: TEXT, actor: TEXT, reason: TEXT },
   createNamespace: { name: field.NAMESPACE, actor: TEXT, reason: TEXT },
   removeNamespace: { name: field.NAMESPACE, recursive: FLAG, actor: TEXT, reason: TEXT },
@@ -200,13 +211,20 @@ const COMMAND_SCHEMAS: CommandSchemas = {
     action: field.oneOf('timeout', 'deregister'),
   },
   reviewInstance: { path: FULL_PATH },
-  promote: { service: SERVICE, id: NAME, actor: TEXT, reason: TEXT },
+  promote: { service: SERVICE, id: NAME, actor: TEXT, reason: TEXT, expectedPrimary: EXPECTED_ID },
   resetPrimary: { service: SERVICE, actor: TEXT, reason: TEXT },
   cancel: {},
   announceHost: { host: HOST_NAME, agentId: AGENT_ID, address: field.ADDRESS, ...AGENT_REPORT },
-  drainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT, until: COUNT, force: FLAG },
+  drainHost: {
+    host: HOST_NAME,
+    actor: TEXT,
+    reason: TEXT,
+    until: COUNT,
+    force: FLAG,
+    overrideRevision: trailing(COUNT),
+  },
   undrainHost: { host: HOST_NAME, actor: TEXT, reason: TEXT, overrideRevision: trailing(COUNT) },
-  removeHost: { host: HOST_NAME, actor: TEXT, reason: TEXT },
+  removeHost: { host: HOST_NAME, actor: TEXT, reason: TEXT, overrideRevision: trailing(COUNT) },
   expireHost: { root: FULL_PATH, host: HOST_NAME },
   updateRelease: {
     service: FULL_SERVICE,

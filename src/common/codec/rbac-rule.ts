@@ -28,7 +28,7 @@ import {
 import { validateIssuer } from './jwt-issuer.js';
 import { RULE_TEXTS_MAX } from './limits.js';
 import { parseGrant } from './rbac-grant.js';
-import { listOf, structCodec, taggedUnionCodec } from './struct-codec.js';
+import { listOf, structCodec, taggedUnionCodec, trailing } from './struct-codec.js';
 import { formatTooLarge } from './validation-error.js';
 
 /** Matches a ZooKeeper digest identity: a user name and a Base64 password hash. */
@@ -200,3 +200,9 @@ function validateListSize(itemName: string, { length }: readonly string[]): stri
 function isDefined(value: string | undefined): value is string {
   return value !== undefined;
 }
+
+/** The roles that a conditional change expects a rule to have. */
+export const EXPECTED_ROLES: Field<readonly string[] | undefined> = {
+  ...trailing(TEXTS),
+  validate: (roles) => (roles?.length ? validateRoles(roles) : undefined),
+};

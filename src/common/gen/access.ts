@@ -9,7 +9,7 @@ export type Access = {
   readonly SetRule: Method<SetRuleRequest, SetRuleResponse>;
   /** Deletes the access rule with the given kind and name. */
   readonly RemoveRule: Method<RemoveRuleRequest, RemoveRuleResponse>;
-  /** Dry run of a rule change. Returns how many instances it would deregister, without applying it. */
+  /** Dry run of a rule change. Returns the instances and locks that it would end. */
   readonly Preview: Method<PreviewRequest, PreviewResponse>;
   /**
    * Checks whether the given identities may perform an action, and returns the rule that decides
@@ -99,8 +99,8 @@ export interface SetRuleRequest {
   readonly actor: string;
   readonly reason: string;
   /**
-   * Allows a change that deregisters more than 30% of a service's instances. Without this flag,
-   * such a change fails with CONFIRMATION_REQUIRED.
+   * Allows a change that deregisters more than 30% of a service's instances, or takes a lock or a
+   * group from a client that is in it. Otherwise such a change fails with CONFIRMATION_REQUIRED.
    */
   readonly allowDeregistrations: boolean;
   /**
@@ -108,6 +108,15 @@ export interface SetRuleRequest {
    * unreachable. Without this flag, the change fails with CONFIRMATION_REQUIRED.
    */
   readonly allowUnauthenticatedPeers: boolean;
+  /**
+   * If set, the request fails with BAD_VERSION unless the role binding or the token has exactly
+   * these roles now. Cluster versions before 15 ignore it.
+   */
+  readonly expectedRoles: RoleList | undefined;
+}
+
+export interface RoleList {
+  readonly roles: readonly string[];
 }
 
 export interface SetRuleResponse {
@@ -120,7 +129,7 @@ export interface RemoveRuleRequest {
   /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
-  /** Allows a removal that deregisters more than 30% of a service's instances, as in SetRuleRequest. */
+  /** Allows a removal that ends registrations, locks or groups, as in SetRuleRequest. */
   readonly allowDeregistrations: boolean;
 }
 
@@ -136,6 +145,23 @@ export interface PreviewRequest {
 
 export interface PreviewResponse {
   readonly losses: readonly ServiceLoss[];
+  /**
+   * The paths of the locks, semaphores, elections and groups that a client is in and could no
+   * longer use.
+   */
+  readonly locks: NameSample | undefined;
+  /**
+   * If the rule is a token: the static instances that it may change, as SERVICE/ID. They stay
+   * registered when it is revoked.
+   */
+  readonly staticInstances: NameSample | undefined;
+}
+
+/** The first 100 names of a sorted list. */
+export interface NameSample {
+  readonly names: readonly string[];
+  /** The length of the whole list. */
+  readonly count: number;
 }
 
 /** The number of instances of a service that a rule change would deregister, out of its total. */

@@ -529,6 +529,13 @@ export interface DrainHostRequest {
   readonly until: number;
   /** If true, drains the host even if it is unknown or has the last capacity of a service. */
   readonly force: boolean;
+  /**
+   * If set, the request fails with BAD_VERSION unless this is the `revision` of the host's drain,
+   * or 0 if it has none. Cluster versions before 15 ignore it.
+   */
+  readonly overrideRevision: number | undefined;
+  /** Name of the oneof field that is set. */
+  readonly overrideRevisionSet?: 'overrideRevision';
 }
 
 export interface DrainHostResponse {
@@ -556,6 +563,13 @@ export interface RemoveHostRequest {
   readonly host: string;
   readonly actor: string;
   readonly reason: string;
+  /**
+   * If set, the request fails with BAD_VERSION if the host has a drain with another `revision`.
+   * Cluster versions before 15 ignore it.
+   */
+  readonly overrideRevision: number | undefined;
+  /** Name of the oneof field that is set. */
+  readonly overrideRevisionSet?: 'overrideRevision';
 }
 
 export interface RemoveHostResponse {
@@ -1154,6 +1168,13 @@ export interface PromoteRequest {
   readonly id: string;
   readonly actor: string;
   readonly reason: string;
+  /**
+   * If set, the request fails with BAD_VERSION if it would replace a primary with another ID. If
+   * empty, it may replace none. Cluster versions before 15 ignore it.
+   */
+  readonly expectedPrimary: string | undefined;
+  /** Name of the oneof field that is set. */
+  readonly expectedPrimarySet?: 'expectedPrimary';
 }
 
 export interface PromoteResponse {

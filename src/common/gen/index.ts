@@ -141,6 +141,7 @@ export interface Messages {
   MemberInfo: cluster.MemberInfo;
   MembersRequest: cluster.MembersRequest;
   MembersResponse: cluster.MembersResponse;
+  NameSample: access.NameSample;
   Namespace: cluster.Namespace;
   NamespacesRequest: cluster.NamespacesRequest;
   NamespacesResponse: cluster.NamespacesResponse;
@@ -207,6 +208,7 @@ export interface Messages {
   ResumeRollout: release.ResumeRollout;
   RevokeSessionRequest: sessions.RevokeSessionRequest;
   RevokeSessionResponse: sessions.RevokeSessionResponse;
+  RoleList: access.RoleList;
   Rollout: release.Rollout;
   RolloutLimits: release.RolloutLimits;
   RolloutSummary: catalog.RolloutSummary;

@@ -198,6 +198,14 @@ export interface RevokeSessionRequest {
   /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
+  /**
+   * If set, the request fails with BAD_VERSION if the session owns a node that was created or
+   * registered after this revision, such as that of a GetSessionResponse. Cluster versions before
+   * 15 ignore it.
+   */
+  readonly nodesRevision: number | undefined;
+  /** Name of the oneof field that is set. */
+  readonly nodesRevisionSet?: 'nodesRevision';
 }
 
 export interface RevokeSessionResponse {

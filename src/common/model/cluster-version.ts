@@ -32,6 +32,7 @@ const VERSION_FEATURES: readonly string[] = [
     'an undrained instance waits for a new result of its checks',
   'a put creates a node and its parents in one write; ' +
     'callers share the penalty of a faulty server; ' +
+    'a grant, a promotion, the drain or removal of a host and the revocation of a session can be conditional; ' +
     'an agent keeps the Consul registration of an expired JWT while any of its groups may register it; ' +
     'an ID that left without the primary tag and returns with it has gained it',
 ];

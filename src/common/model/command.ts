@@ -330,6 +330,8 @@ export interface SetRule extends ChangeAuthor {
   readonly kind: 'setRule';
   readonly name: string;
   readonly rule: Rule;
+  /** If set, the command fails with BAD_VERSION unless the rule has exactly these roles now. */
+  readonly expectedRoles?: readonly string[] | undefined;
 }
 
 export interface RemoveRule extends ChangeAuthor {
@@ -385,6 +387,8 @@ export interface Promote extends ChangeAuthor {
   readonly kind: 'promote';
   readonly service: string;
   readonly id: string;
+  /** If set, the ID of the only primary that the command may replace. Empty for none. */
+  readonly expectedPrimary?: string | undefined;
 }
 
 /** Removes the primary record of a service. */
@@ -614,6 +618,8 @@ export interface ExpireSession {
 export interface RevokeSession extends ChangeAuthor {
   readonly kind: 'revokeSession';
   readonly session: SessionId;
+  /** If set, the session must not own a node that was created or registered after this revision. */
+  readonly nodesRevision?: number | undefined;
 }
 
 /**

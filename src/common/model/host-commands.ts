@@ -20,6 +20,8 @@ export interface DrainHost extends ChangeAuthor {
   readonly until: number;
   /** If true, the host may be unknown, or have the last capacity of a service. */
   readonly force: boolean;
+  /** If set, the revision that the host's drain must have, or 0 if it must have none. */
+  readonly overrideRevision?: number | undefined;
 }
 
 /** Lifts the drain of a host. The overrides of its instances stay. */
@@ -34,6 +36,8 @@ export interface UndrainHost extends ChangeAuthor {
 export interface RemoveHost extends ChangeAuthor {
   readonly kind: 'removeHost';
   readonly host: string;
+  /** If set, the revision that the host's drain must have, if it has one. */
+  readonly overrideRevision?: number | undefined;
 }
 
 /**

@@ -280,7 +280,14 @@ export const CATALOG_OPERATIONS: OperationsOf<
     },
   ),
   Promote: writeOperation(
-    ({ service, id, actor, reason }) => ({ kind: 'promote', service, id, actor, reason }),
+    ({ service, id, actor, reason, expectedPrimary }) => ({
+      kind: 'promote',
+      service,
+      id,
+      actor,
+      reason,
+      expectedPrimary,
+    }),
     revisionResponse,
   ),
   ResetPrimary: writeOperation(

@@ -23,8 +23,8 @@ export const HOST_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], HostMe
     hosts: hosts.map((host) => ({ ...host, instances: host.instances.map(toInstanceMessage) })),
     nextAfter: next === undefined ? '' : Buffer.from(next.join('\0')).toString('base64url'),
   })),
-  DrainHost: writeOperation(({ host, actor, reason, until, force }) => {
-    return { kind: 'drainHost', host, actor, reason, until, force };
+  DrainHost: writeOperation(({ host, actor, reason, until, force, overrideRevision }) => {
+    return { kind: 'drainHost', host, actor, reason, until, force, overrideRevision };
   }, revisionResponse),
   UndrainHost: writeOperation(
     ({ host, actor, reason, overrideRevision }) => ({
@@ -37,7 +37,13 @@ export const HOST_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], HostMe
     revisionResponse,
   ),
   RemoveHost: writeOperation(
-    ({ host, actor, reason }) => ({ kind: 'removeHost', host, actor, reason }),
+    ({ host, actor, reason, overrideRevision }) => ({
+      kind: 'removeHost',
+      host,
+      actor,
+      reason,
+      overrideRevision,
+    }),
     revisionResponse,
   ),
   PreviewDrain: readOperation('drainPreview', toPreviewQuery, ({ preview }) =>

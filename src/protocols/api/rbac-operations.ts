@@ -56,10 +56,10 @@ export const ACCESS_OPERATIONS: OperationsOf<wire.Services['Access'], 'SignInInf
       const { kind = '', name = '' } = rule ?? {};
       const change = removed
         ? toRemoveRuleCommand({ kind, name, ...auditInfo })
-        : toSetRuleCommand({ rule, ...auditInfo });
+        : toSetRuleCommand({ rule, expectedRoles: undefined, ...auditInfo });
       return 'code' in change ? change : { type: 'preview', change };
     },
-    ({ losses }) => ({ losses }),
+    ({ losses, locks, staticInstances }) => ({ losses, locks, staticInstances }),
   ),
   Explain: readOperation(
     'verdict',
@@ -91,10 +91,14 @@ function toSetRuleCommand({
   rule,
   actor,
   reason,
-}: Pick<wire.SetRuleRequest, 'rule' | 'actor' | 'reason'>): SetRule | RollcallError {
+  expectedRoles,
+}: Pick<wire.SetRuleRequest, 'rule' | 'actor' | 'reason' | 'expectedRoles'>):
+  | SetRule
+  | RollcallError {
   const parsedRule = parseRule(rule);
   if ('code' in parsedRule) return parsedRule;
-  return { kind: 'setRule', name: rule?.name ?? '', rule: parsedRule, actor, reason };
+  const condition = expectedRoles && { expectedRoles: expectedRoles.roles };
+  return { kind: 'setRule', name: rule?.name ?? '', rule: parsedRule, actor, reason, ...condition };
 }
 
 function toRemoveRuleCommand(

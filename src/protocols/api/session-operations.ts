@@ -50,8 +50,8 @@ export const SESSION_OPERATIONS: OperationsOf<wire.Services['Sessions'], 'Stream
     },
   ),
   Revoke: writeOperation(
-    ({ session, actor, reason }) => {
-      return { kind: 'revokeSession', session: asSessionId(session), actor, reason };
+    ({ session, actor, reason, nodesRevision }) => {
+      return { kind: 'revokeSession', session: asSessionId(session), actor, reason, nodesRevision };
     },
     (delivery) => {
       return { revision: delivery.revision, nodes: expectOutcome(delivery, 'removed').nodes };

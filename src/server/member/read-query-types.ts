@@ -39,7 +39,7 @@ import type { SessionInfo, TtlSession } from '../../common/model/session.js';
 import type { VersionSummary } from '../../common/model/split.js';
 import type { HostsPage, HostsQuery } from '../state/hosts/host-listing.js';
 import type { ManagedPreview } from '../state/managed-preview.js';
-import type { RuleChange, ServiceImpact } from '../state/rbac/revocation.js';
+import type { RuleChange, RulePreview } from '../state/rbac/rule-preview.js';
 import type { RegistrationPreview } from '../state/state-machine.js';
 import type { NamespaceView } from '../state/state-queries.js';
 
@@ -282,7 +282,7 @@ export type QueryResult =
   /** `reason` is undefined if the host is not in maintenance mode. */
   | { readonly type: 'hostMaintenance'; readonly reason: string | undefined }
   | ({ readonly type: 'regions' } & Omit<Regions, 'clusterId'>)
-  | { readonly type: 'losses'; readonly losses: readonly ServiceImpact[] }
+  | ({ readonly type: 'losses' } & RulePreview)
   | {
       readonly type: 'verdict';
       /** The identities that the decision applies to. */

@@ -69,14 +69,8 @@ import {
 } from './node-listing.js';
 import { iterateChildren } from './node-table.js';
 import type { RbacPolicy } from './rbac/policy.js';
-import {
-  type OwnerReview,
-  previewRule,
-  type RuleChange,
-  reviewOwners,
-  reviewSession,
-  type ServiceImpact,
-} from './rbac/revocation.js';
+import { type OwnerReview, reviewOwners, reviewSession } from './rbac/revocation.js';
+import { previewRule, type RuleChange, type RulePreview } from './rbac/rule-preview.js';
 import { findFailover } from './regions/failover.js';
 import { ServiceMembers } from './service-instance-reader.js';
 import type { PlaceholderKind, SessionRecord } from './sessions.js';
@@ -390,7 +384,7 @@ export class TreeView {
     }
   }
 
-  previewRule(root: string, change: RuleChange): ServiceImpact[] {
+  previewRule(root: string, change: RuleChange): RulePreview {
     return previewRule(this.state, root, change);
   }
 

@@ -8,9 +8,14 @@ import {
   showConfirmDialog,
 } from '../components/confirm-dialog.js';
 import { NameList } from '../components/name-list.js';
-import { apiPath, request, sendJson } from '../data/api-client.js';
-import { createConflictError } from '../data/current-view.js';
+import { ApiError, apiPath, request, sendJson } from '../data/api-client.js';
 import { formatCount } from '../format/number-format.js';
+
+interface SessionNodes {
+  readonly paths: ReadonlySet<string>;
+  /** The list has every node that the session owned at this revision and still owns. */
+  readonly revision: number;
+}
 
 export function confirmRevokeSession({ id, name, label }: ClusterView['sessions'][number]): void {
   const loading: ConfirmDialogSpec = {
@@ -22,17 +27,17 @@ export function confirmRevokeSession({ id, name, label }: ClusterView['sessions'
     button: 'Revoke session',
     isDestructive: true,
   };
-  const toDialog = (paths: ReadonlySet<string>): ConfirmDialogSpec => {
+  const toDialog = ({ paths, revision }: SessionNodes): ConfirmDialogSpec => {
     const dialog: ConfirmDialogSpec = {
       ...loading,
       body: <OwnedNodes paths={paths} />,
       execute: async ({ reason }) => {
-        const currentPaths = await fetchPaths(id);
-        if ([...currentPaths].some((path) => !paths.has(path))) {
-          replaceConfirmDialog(dialog, toDialog(currentPaths));
-          throw createConflictError('Its nodes have changed: review them again.');
-        }
-        await sendJson('DELETE', apiPath(['sessions', String(id)], { ...declareActor(), reason }));
+        const query = { ...declareActor(), reason, nodesRevision: String(revision) };
+        await sendJson('DELETE', apiPath(['sessions', String(id)], query)).catch(async (error) => {
+          if (error instanceof ApiError && error.code === 'BAD_VERSION')
+            replaceConfirmDialog(dialog, toDialog(await fetchNodes(id)));
+          throw error;
+        });
         return { text: `The session of ${label || name} was revoked.` };
       },
     };
@@ -47,21 +52,23 @@ export function confirmRevokeSession({ id, name, label }: ClusterView['sessions'
     ),
   });
   showConfirmDialog(loading);
-  void fetchPaths(id)
+  void fetchNodes(id)
     .then(toDialog, toFailedDialog)
     .then((dialog) => replaceConfirmDialog(loading, dialog));
 }
 
-async function fetchPaths(session: number): Promise<ReadonlySet<string>> {
+async function fetchNodes(session: number): Promise<SessionNodes> {
   const paths = new Set<string>();
   let after = '';
+  let revision: number | undefined;
   do {
     const response = await request(apiPath(['sessions', String(session)], { after }));
-    const page: { paths: string[]; nextAfter: string } = await response.json();
+    const page: { paths: string[]; nextAfter: string; revision: number } = await response.json();
+    revision ??= page.revision;
     for (const path of page.paths) paths.add(path);
     after = page.nextAfter;
   } while (after);
-  return paths;
+  return { paths, revision };
 }
 
 /** Lists instances by name, and locks and other nodes by path. */

@@ -79,7 +79,7 @@ async function grantRoles(site: Site): Promise<void> {
   await run(`rollcall cert client ci; ${asCi} tree get /config/web`);
   await expectDenied(site, `${asCi} tree set /config/web 2`);
   await run(findShellBlock(ACCESS, 'frontend'));
-  await run('rollcall access grant cert:ci frontend');
+  await run('rollcall access grant cert:ci frontend --add');
   expect(await run('rollcall access explain cert:ci report web')).toMatch(/^yes/);
 }
 

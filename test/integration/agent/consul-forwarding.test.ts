@@ -64,7 +64,7 @@ test('a session is closed to other namespaces and tokens, and outlasts its token
   expect((await root.put(`x?ns=staging&acquire=${id}`)).body).toMatch(/^invalid session/);
   expect((await root.session('renew', `${id}?ns=staging`)).status).toBe(404);
   await root.session('destroy', `${id}?ns=staging`);
-  await access.remove('token', 'a');
+  await access.remove('token', 'a', { allowDeregistrations: true });
   expect((await peer.session('renew', id)).body).toMatchObject([{ Node: 'host-a' }]);
 });
 

@@ -112,7 +112,7 @@ test('a lock waiter that loses permission rejoins the queue when it is restored,
     async () => (await adminClient.list('/locks/a')).nodes.length === 2,
     'the waiter is in the queue',
   );
-  await access.setRoles('token:worker', ['caller']);
+  await access.setRoles('token:worker', ['caller'], { allowDeregistrations: true });
   await until(() => lock.error?.code === 'DENIED', 'the waiter reports DENIED');
   await access.setRoles('token:worker', ['worker']);
   await until(() => lock.error === undefined, 'the waiter has access again');

@@ -10,7 +10,7 @@ import { printResult } from '../../output.js';
 import {
   type ChangeFlags,
   FORCE_OPTION,
-  previewDeregistrations,
+  previewChange,
   REASON_OPTION,
   toChangeOptions,
 } from './rule-changes.js';
@@ -51,7 +51,7 @@ export async function runMode(
   command: Command,
 ): Promise<void> {
   const { access } = client.admin;
-  if (newMode === 'enforce') await previewDeregistrations(client, { kind: 'mode', mode: newMode });
+  if (newMode === 'enforce') await previewChange(client, { kind: 'mode', mode: newMode });
   if (newMode !== undefined)
     await access.setMode(newMode, { ...toChangeOptions(flags), allowUnauthenticatedPeers });
   const currentMode = findAccessMode(await access.rules());

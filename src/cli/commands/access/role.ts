@@ -11,7 +11,7 @@ import {
   type ChangeFlags,
   createRemoveAction,
   FORCE_OPTION,
-  previewDeregistrations,
+  previewChange,
   REASON_OPTION,
   toChangeOptions,
 } from './rule-changes.js';
@@ -44,7 +44,7 @@ async function setRole(
   flags: ChangeFlags,
 ): Promise<void> {
   const { access } = client.admin;
-  await previewDeregistrations(client, { kind: 'role', name, grants });
+  await previewChange(client, { kind: 'role', name, grants });
   const revision = await access.setRole(name, grants, toChangeOptions(flags));
   printText(`role ${name} grants ${grants.join(', ')}, revision ${revision}`);
 }

@@ -1,6 +1,7 @@
 /** The shared flags and steps of the commands that change an access rule. */
 
 import type { Client, RuleChange } from '../../../client/index.js';
+import type { PreviewResponse } from '../../../common/gen/index.js';
 import { CAUSES, rethrowWithHint } from '../../errors.js';
 import { REASON_HELP } from '../../instance-actions.js';
 import { note, printable, printText } from '../../output.js';
@@ -8,13 +9,13 @@ import { note, printable, printText } from '../../output.js';
 export const REASON_OPTION = ['--reason <text>', REASON_HELP] as const;
 export const FORCE_OPTION = [
   '--force',
-  'proceed even if it deregisters over 30% of the instances of a service',
+  'proceed even if it deregisters over 30% of a service, or takes a lock or group from a client',
 ] as const;
 
 /** Flags shared by all commands that change access rules. */
 export interface ChangeFlags {
   readonly reason?: string | undefined;
-  /** Confirms the change even if it deregisters many instances. */
+  /** Confirms the change even if it ends many registrations, or a lock. */
   readonly force?: true | undefined;
 }
 
@@ -24,13 +25,34 @@ export const toChangeOptions = ({ reason, force }: ChangeFlags) => ({
   allowDeregistrations: force,
 });
 
+type NameSample = PreviewResponse['locks'];
+
 /**
- * Prints how many instances a rule change would deregister, before the change is made. If there are
- * many, the member rejects the change unless `--force` is given.
+ * Prints the instances and locks that a rule change would end, before the change is made. The member
+ * may then reject it unless `--force` is given. Returns the static instances of a token.
  */
-export async function previewDeregistrations(client: Client, change: RuleChange): Promise<void> {
-  for (const { service, instances, leaving } of await client.admin.access.preview(change))
+export async function previewChange(client: Client, change: RuleChange): Promise<NameSample> {
+  const { losses, locks, staticInstances } = await client.admin.access.previewAll(change);
+  for (const { service, instances, leaving } of losses)
     note(printable(`${service}: ${leaving} of ${instances} instances would be deregistered`));
+  noteNames('clients would lose these locks or groups:', locks);
+  return staticInstances;
+}
+
+/** Lists what a revoked token may have left behind. */
+export function noteStaticInstances(instances: NameSample): void {
+  noteNames(
+    'these static instances stay registered, and the token could create or change them; after a leak, check them with `rollcall instances`:',
+    instances,
+  );
+}
+
+function noteNames(heading: string, sample: NameSample): void {
+  if (!sample?.count) return;
+  const { names, count } = sample;
+  note(heading);
+  for (const name of names) note(printable(`  ${name}`));
+  if (count > names.length) note(`  and ${count - names.length} more`);
 }
 
 export const rethrowUnknownRule = rethrowWithHint(CAUSES.unknownRule);
@@ -38,10 +60,11 @@ export const rethrowUnknownRule = rethrowWithHint(CAUSES.unknownRule);
 /** Returns the action that removes a rule, and then prints `result`. */
 export function createRemoveAction(kind: 'role' | 'token' | 'issuer', result: string) {
   return async (client: Client, name: string, flags: ChangeFlags): Promise<void> => {
-    await previewDeregistrations(client, { kind, name, removed: true });
+    const staticInstances = await previewChange(client, { kind, name, removed: true });
     const revision = await client.admin.access
       .remove(kind, name, toChangeOptions(flags))
       .catch(rethrowUnknownRule);
     printText(`${kind} ${name} ${result}, revision ${revision}`);
+    noteStaticInstances(staticInstances);
   };
 }

@@ -14,7 +14,8 @@ import {
   type ChangeFlags,
   createRemoveAction,
   FORCE_OPTION,
-  previewDeregistrations,
+  noteStaticInstances,
+  previewChange,
   REASON_OPTION,
   toChangeOptions,
 } from './rule-changes.js';
@@ -110,7 +111,9 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
   // Consul services that it has registered.
   const isKnown = rules.some((rule) => rule.kind === 'token' && rule.name === name);
   const overlapMs = isKnown && options.leaked !== true ? ROTATION_OVERLAP_MS : undefined;
-  if (isInUse) await previewDeregistrations(client, { kind: 'token', name, roles });
+  const staticInstances = isInUse
+    ? await previewChange(client, { kind: 'token', name, roles })
+    : undefined;
   const changeOptions = toChangeOptions({ ...options, reason });
   const sendCreateRequest = () =>
     access.createToken(name, { roles, ttlMs, overlapMs }, changeOptions);
@@ -125,6 +128,7 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
   if (!isInUse) return;
   const validity = describePreviousToken(overlapMs, previousToken?.expiresAt ?? 0);
   note(`the previous token is ${validity}: give the new one to the applications that use it`);
+  if (options.leaked) noteStaticInstances(staticInstances);
 }
 
 /** Roles belong to a token's name, so during the overlap the old secret would get new ones too. */
@@ -133,7 +137,7 @@ function rejectNewRoles({ name, roles: held }: AccessRuleView, roles: readonly s
   if (added.length === 0 || held.includes('admin')) return;
   throw new Failure(
     `the old secret of token ${name} would get the role ${added.join(', ')} too, because it stays valid for an hour`,
-    'use --leaked or another name; to give both secrets the new roles, first run `rollcall access grant`',
+    'use --leaked or another name; to give both secrets the new roles, first run `rollcall access grant --add`',
   );
 }
 

@@ -9,7 +9,10 @@ export function addApply(program: Command): void {
   command
     .requiredOption('-f, --file <path>', 'a YAML file, or a directory of them', parseOnePath)
     .option('--prune', 'also delete the resources that are not in the files')
-    .option('--force', 'allow deregistering over 30 % of a service, or too low a quota')
+    .option(
+      '--force',
+      'allow deregistering over 30 % of a service, ending a lock, or too low a quota',
+    )
     .option('--reason <text>', REASON_HELP)
     .dryRun()
     .procedureAction(async (client, flags: ApplyFlags) =>

@@ -148,7 +148,11 @@ const SERVICE_ROUTES: readonly Route[] = [
   operationRoute(
     'PUT /services/{service}/primary',
     'makes an instance that has the tag role=primary the primary',
-    { rpc: 'Promote', query: ['id', 'actor', 'reason'], operation: CATALOG_OPERATIONS.Promote },
+    {
+      rpc: 'Promote',
+      query: ['id', 'actor', 'reason', 'expectedPrimary'],
+      operation: CATALOG_OPERATIONS.Promote,
+    },
   ),
   operationRoute('DELETE /services/{service}/primary', 'removes the primary record of a service', {
     rpc: 'ResetPrimary',
@@ -216,12 +220,12 @@ const HOST_ROUTES: readonly Route[] = [
   }),
   operationRoute('DELETE /hosts/{host}', 'removes a host whose agent is down, with its drain', {
     rpc: 'RemoveHost',
-    query: ['actor', 'reason'],
+    query: ['actor', 'reason', 'overrideRevision'],
     operation: CATALOG_OPERATIONS.RemoveHost,
   }),
   operationRoute('PUT /hosts/{host}/drain', 'drains the present and later instances of a host', {
     rpc: 'DrainHost',
-    query: ['actor', 'reason', 'force'],
+    query: ['actor', 'reason', 'force', 'overrideRevision'],
     extraParams: { for: OVERRIDE_DURATION },
     mapParams: convertForToUntil,
     operation: CATALOG_OPERATIONS.DrainHost,
@@ -342,7 +346,7 @@ const OPERATOR_ROUTES: readonly Route[] = [
   }),
   operationRoute('DELETE /sessions/{session}', 'revokes a session and deregisters its instances', {
     rpc: 'RevokeSession',
-    query: ['actor', 'reason'],
+    query: ['actor', 'reason', 'nodesRevision'],
     operation: SESSION_OPERATIONS.Revoke,
   }),
   memberRoute('GET /status', 'the status of the responding member', {

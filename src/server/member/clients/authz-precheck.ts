@@ -22,7 +22,7 @@ import {
 import { toNamespaceRoot } from '../../../common/model/namespace.js';
 import { ROOT } from '../../../common/model/path.js';
 import { allowsUnauthenticatedPeers } from '../../../common/model/peer-messages.js';
-import type { ServiceImpact } from '../../state/rbac/revocation.js';
+import type { RulePreview } from '../../state/rbac/rule-preview.js';
 import type { State } from '../../state/state-machine.js';
 import { AUTHZ_PRECHECK_BYTES_MIN } from '../limits.js';
 import type {
@@ -306,6 +306,9 @@ export function createAuthzRecheckQueue({ clock, reads, host }: AuthzRecheckDeps
 const DEREGISTRATION_HINT =
   'first grant these servers a role with `register`, or accept that they will be deregistered ' +
   '(--force, `allowDeregistrations`)';
+const LOCK_HINT =
+  'first stop these clients or grant them `read` and `write` there, or accept that their work stops ' +
+  '(--force, `allowDeregistrations`)';
 const PEER_AUTH_HINT =
   'give all members certificates or a join secret first, or, if their peer ports are on a trusted network, accept the risk ' +
   '(--allow-unauthenticated-peers, `allowUnauthenticatedPeers`)';
@@ -339,7 +342,7 @@ function checkRuleChangeSafety(
     (enablesEnforcement && !accepts?.unauthenticatedPeers
       ? describeUnauthenticatedPeerPorts(members())
       : undefined) ??
-    (accepts?.losses ? undefined : describeDeregistrations(tree.previewRule(root, change)));
+    (accepts?.losses ? undefined : describeLosses(tree.previewRule(root, change)));
   return warning === undefined ? undefined : notApplied('CONFIRMATION_REQUIRED', warning);
 }
 
@@ -368,11 +371,17 @@ function describeUnauthenticatedPeerPorts(members: readonly MemberView[]): strin
   return `${warnings.join('; ')}. A member has full access, so enforcement was not enabled: ${PEER_AUTH_HINT}`;
 }
 
-function describeDeregistrations(losses: readonly ServiceImpact[]): string | undefined {
+function describeLosses({ losses, locks }: RulePreview): string | undefined {
   const affectedService = losses.find(isExcessiveLoss);
-  if (affectedService === undefined) return undefined;
+  if (affectedService === undefined) return describeLostLocks(locks);
   const { service, instances, leaving } = affectedService;
   return `${leaving} of ${instances} instances of ${service} would lose permission to register: ${DEREGISTRATION_HINT}`;
+}
+
+function describeLostLocks({ names: [first], count }: RulePreview['locks']): string | undefined {
+  if (first === undefined) return undefined;
+  const others = count > 1 ? ` and ${count - 1} more` : '';
+  return `clients would lose permission to use the lock or group ${first}${others}: ${LOCK_HINT}`;
 }
 
 function decodeRuleChange({ kind, body }: WriteRequest): SetRule | RemoveRule | undefined {

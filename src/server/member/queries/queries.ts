@@ -331,7 +331,7 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
   preview: {
     requiredPermission: (_, { root }) => ['admin', root],
     execute: (tree, { change }, { root }) => {
-      return { type: 'losses', losses: tree.previewRule(root, change) };
+      return { type: 'losses', ...tree.previewRule(root, change) };
     },
   },
   explain: {

@@ -248,7 +248,10 @@ export function applyDrainHost(body: DrainHost, context: ApplyContext): Outcome 
   const warning = body.force
     ? undefined
     : (checkReplacement(`host ${row.name}`, row.drain, until) ?? checkCapacity(state, nodes));
-  const rejection = warning ?? storeHost({ ...row, drain }, context);
+  const rejection =
+    checkOverrideRevision(`host ${row.name}`, row.drain, body.overrideRevision) ??
+    warning ??
+    storeHost({ ...row, drain }, context);
   if (rejection !== undefined) return rejection;
   context.audit('hostDrain', row.name, body);
   return DONE;
@@ -272,10 +275,13 @@ export function applyUndrainHost(body: UndrainHost, context: ApplyContext): Outc
 export function applyRemoveHost(body: RemoveHost, context: ApplyContext): Outcome {
   const target = findTarget(body.host, context);
   if ('type' in target) return target;
-  const { drain: _, ...row } = target.row;
+  const { drain, ...row } = target.row;
   if (!isStored(target.row)) return rejected('NO_NODE', `the record of host ${body.host}`);
   if (row.agents.some(isAgentUp))
     return rejected('INVALID_ARGUMENT', `host ${row.name} has a running agent: stop it first`);
+  const rejection =
+    drain && checkOverrideRevision(`host ${row.name}`, drain, body.overrideRevision);
+  if (rejection !== undefined) return rejection;
   context.state.hosts.set({ ...row, agents: [] });
   removeRevokedChecks(row, context);
   context.audit('hostRemove', row.name, body);

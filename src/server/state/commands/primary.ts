@@ -4,10 +4,11 @@ import type { Promote, ResetPrimary } from '../../../common/model/command.js';
 import type { DoneOutcome, RejectedOutcome } from '../../../common/model/command-outcome.js';
 import { extractNamespaceRoot } from '../../../common/model/namespace.js';
 import { WRITE } from '../../../common/model/node.js';
+import { lastPathSegment } from '../../../common/model/path.js';
 import { electPrimary, readClaimant } from '../annotations/primary.js';
 import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { PRIMARY_RECORDS_MAX } from '../limits.js';
-import { iterateInstances } from '../node-table.js';
+import { iterateInstances, type NodeRecord } from '../node-table.js';
 
 /**
  * Records an instance as the primary. It must have the tag, because only its owner can say that it
@@ -24,6 +25,8 @@ export function applyPromote(body: Promote, context: ApplyContext): DoneOutcome 
     const text = `${path} does not have the tag role=primary: give it the tag first`;
     return rejected('INVALID_ARGUMENT', text);
   }
+  const rejection = checkExpectedPrimary(body, service, context);
+  if (rejection !== undefined) return rejection;
   if (
     primaries.get(service.path) === undefined &&
     !primaries.hasCapacity(extractNamespaceRoot(path))
@@ -36,6 +39,21 @@ export function applyPromote(body: Promote, context: ApplyContext): DoneOutcome 
   electPrimary(service.path, context);
   context.audit('promote', `${body.service}/${body.id}`, body);
   return DONE;
+}
+
+/** Returns BAD_VERSION if the promotion would replace a primary that its sender has not seen. */
+function checkExpectedPrimary(
+  { id, expectedPrimary }: Promote,
+  service: NodeRecord,
+  { state }: ApplyContext,
+): RejectedOutcome | undefined {
+  if (expectedPrimary === undefined) return undefined;
+  const node = [...iterateInstances(service)].find(
+    ({ path }) => state.extensions.get(path)?.health.annotations?.primary === 'current',
+  );
+  const current = node && lastPathSegment(node.path);
+  if (current === undefined || current === expectedPrimary || current === id) return undefined;
+  return rejected('BAD_VERSION', `${current} is now the primary: review the service`);
 }
 
 /**

@@ -34,12 +34,25 @@ export function applySetRule(body: SetRule, context: ApplyContext): Outcome {
   // Every initial member proposes the mode, and a late proposal must not undo an operator's change.
   if (isInitialMode && context.state.rbac.has(ROOT, 'mode', '')) return DONE;
   const rejection =
+    checkExpectedRoles(body, { name, rule }, context) ??
     checkRule({ name, rule }, context) ??
     (isInitialMode ? undefined : checkAdminLockout({ name, rule }, context));
   if (rejection !== undefined) return rejection;
   context.state.rbac.set(context.root, { name, rule: withRevision({ name, rule }, context) });
   context.audit('access', formatAuditSubject(rule, name), body);
   return DONE;
+}
+
+function checkExpectedRoles(
+  { name: identity, expectedRoles }: SetRule,
+  { name, rule: { kind } }: NamedRule,
+  { root, state }: ApplyContext,
+): RejectedOutcome | undefined {
+  if (expectedRoles === undefined) return undefined;
+  const current = state.rbac.rules(root).find((it) => it.rule.kind === kind && it.name === name);
+  const roles = current !== undefined && 'roles' in current.rule ? current.rule.roles : [];
+  if (new Set(roles).symmetricDifference(new Set(expectedRoles)).size === 0) return undefined;
+  return rejected('BAD_VERSION', `${identity} now has the roles: ${roles.join(', ') || 'none'}`);
 }
 
 /** Whether a member sent the command on its own, as it does in `assembly/initial-access.ts`. */
@@ -110,7 +123,7 @@ function hasAllAdmins(issuer: string, { state }: ApplyContext): boolean {
   return admins.length > 0 && admins.every((admin) => isBindingOf(issuer, admin));
 }
 
-function getTokenPrefix(root: string): string {
+export function getTokenPrefix(root: string): string {
   return root === ROOT
     ? TOKEN_IDENTITY_PREFIX
     : `${TOKEN_IDENTITY_PREFIX}${toNamespaceName(root)}/`;

@@ -142,6 +142,10 @@ export function applyRevoke(
   const session = context.state.sessions.get(body.session);
   if (session === undefined || !isInRequestNamespace(session, context))
     return rejected('SESSION_EXPIRED', `${body.session}`);
+  const { nodesRevision = Number.POSITIVE_INFINITY } = body;
+  for (const { stat } of session.ephemerals)
+    if (Math.max(stat.createRevision, stat.incarnation) > nodesRevision)
+      return rejected('BAD_VERSION', "the session's nodes have changed: review them again");
   context.audit('revoke', `${body.session}`, body);
   return { type: 'removed', nodes: endSession(session, 'revoke', context) };
 }

@@ -5,16 +5,10 @@
  */
 
 import { OUTLASTS_EXPIRY_VERSION } from '../../../common/model/access-versions.js';
-import type { RemoveRule, ReviewSession, SetRule } from '../../../common/model/command.js';
+import type { ReviewSession } from '../../../common/model/command.js';
 import type { ReviewInstance } from '../../../common/model/health-commands.js';
-import {
-  extractNamespaceRoot,
-  toNamespaceName,
-  toNamespaceRoot,
-} from '../../../common/model/namespace.js';
-import { lastPathSegment, ROOT } from '../../../common/model/path.js';
+import { toNamespaceRoot } from '../../../common/model/namespace.js';
 import { isTtlSessionName } from '../../../common/model/session.js';
-import { resolveRule, resolveRuleRemoval } from '../commands/rbac-rules.js';
 import { isInstance, type NodeRecord } from '../node-table.js';
 import type { SessionRecord } from '../sessions.js';
 import type { TreeState } from '../state-tables.js';
@@ -31,7 +25,7 @@ const NOTHING_REVOKED: RevokedResources = { isSessionRevoked: false, nodes: [] }
 
 const TOKEN_IDENTITY_PREFIX = 'token:';
 /** A time at which no token has expired, so that a check sees only the effect of the rules. */
-const BEFORE_ANY_EXPIRY = 0;
+export const BEFORE_ANY_EXPIRY = 0;
 
 /**
  * Returns the parts of a session that the policy no longer allows. `time` is in Unix milliseconds.
@@ -160,75 +154,3 @@ export function reviewSession(session: SessionRecord, state: TreeState, time: nu
 }
 
 export type OwnerReview = ReviewSession | ReviewInstance | undefined;
-
-export type RuleChange = SetRule | RemoveRule;
-
-/** The number of instances of a service that a rule change would deregister, out of its total. */
-export interface ServiceImpact {
-  /**
-   * The service name. Outside the default namespace it is prefixed with its namespace, as in
-   * "staging/web".
-   */
-  readonly service: string;
-  readonly instances: number;
-  readonly leaving: number;
-}
-
-/** Previews which instances a rule change would deregister, without applying it. */
-export function previewRule(state: TreeState, root: string, change: RuleChange): ServiceImpact[] {
-  const newPolicy = simulateRuleChange(state, root, change);
-  const newState = { hosts: state.hosts, version: state.version, rbac: newPolicy };
-  const revokedCounts = new Map<NodeRecord, number>();
-  for (const session of state.sessions.values()) {
-    // Skip the sessions of other namespaces. This namespace's rules cannot affect them, and
-    // scanning them would make previews, which are not rate limited, expensive.
-    if (root !== ROOT && toNamespaceRoot(session.namespace) !== root) continue;
-    const { nodes } = findRevokedResources(session, newState, BEFORE_ANY_EXPIRY);
-    if (nodes.length === 0) continue;
-    // Exclude instances that are revoked regardless of this change.
-    const alreadyRevoked = new Set(findRevokedResources(session, state, BEFORE_ANY_EXPIRY).nodes);
-    for (const node of nodes)
-      if (isInstance(node) && !alreadyRevoked.has(node))
-        revokedCounts.set(node.parent!, (revokedCounts.get(node.parent!) ?? 0) + 1);
-  }
-  const time = BEFORE_ANY_EXPIRY;
-  const roots = root === ROOT ? [ROOT, ...state.nodes.roots.map(({ path }) => path)] : [root];
-  for (const path of roots.flatMap((other) => state.extensions.findManaged(other, {}))) {
-    if (!isRevokedInstance(path, state, { policy: newPolicy, time })) continue;
-    if (isRevokedInstance(path, state, { policy: state.rbac, time })) continue;
-    const service = state.nodes.get(path)!.parent!;
-    revokedCounts.set(service, (revokedCounts.get(service) ?? 0) + 1);
-  }
-  return [...revokedCounts]
-    .map(([service, count]) => {
-      return {
-        service: formatServiceName(service),
-        instances: state.regions.countLocal(service.path),
-        leaving: count,
-      };
-    })
-    .sort((a, b) => (a.service < b.service ? -1 : 1));
-}
-
-function simulateRuleChange(state: TreeState, root: string, change: RuleChange): RbacPolicy {
-  if (change.kind === 'removeRule') {
-    const { ruleKind, name } = resolveRuleRemoval(change, root);
-    return state.rbac.withRuleChanged(root, ruleKind, name);
-  }
-  const resolvedRule = resolveRule(change, { root, state });
-  // The change would be rejected and have no effect.
-  if ('type' in resolvedRule) return state.rbac;
-  return state.rbac.withRuleChanged(
-    root,
-    resolvedRule.rule.kind,
-    resolvedRule.name,
-    resolvedRule.rule,
-  );
-}
-
-function formatServiceName({ path }: NodeRecord): string {
-  const root = extractNamespaceRoot(path);
-  return root === ROOT
-    ? lastPathSegment(path)
-    : `${toNamespaceName(root)}/${lastPathSegment(path)}`;
-}

@@ -12,21 +12,9 @@ import {
 import { formatCommand } from '../../components/cli-command.js';
 import { type ConfirmDialogSpec, showConfirmDialog } from '../../components/confirm-dialog.js';
 import { OverrideNote } from '../../components/instance-state.js';
-import { formatActor } from '../../data/actor-name.js';
 import { apiPath, sendJson } from '../../data/api-client.js';
-import { createConflictError, fetchCurrentView } from '../../data/current-view.js';
 import { formatInteger } from '../../format/number-format.js';
 import { buildHref } from '../../router.js';
-
-/** Throws if the host has a drain that the user has not seen, which the action would end. */
-async function checkDrainUnchanged({ name, drain: seen }: HostRow): Promise<void> {
-  const { drain } = (await fetchCurrentView<HostView>('host', { name })).host;
-  if (drain === undefined || drain.revision === seen?.revision) return;
-  const reason = drain.reason && ` (${drain.reason})`;
-  throw createConflictError(
-    `${name} has a newer drain by ${formatActor(drain.actor) || 'another user'}${reason}.`,
-  );
-}
 
 export function confirmHostDrain(view: HostView): void {
   const { name } = view.host;
@@ -58,8 +46,9 @@ function buildDrainDialog(
       }),
     button: force ? 'Drain anyway' : `Drain ${host}`,
     execute: async (inputs) => {
-      await checkDrainUnchanged(view.host);
-      await sendJson('PUT', apiPath(['hosts', host, 'drain']), toDrainBody(inputs, force));
+      const overrideRevision = view.host.drain?.revision ?? 0;
+      const body = { ...toDrainBody(inputs, force), overrideRevision };
+      await sendJson('PUT', apiPath(['hosts', host, 'drain']), body);
       return { text: `${host} is drained${formatUntil(inputs.choice)}.`, dedupeKey: host };
     },
   };
@@ -84,8 +73,7 @@ export function confirmHostUndrain({ name, drain }: HostRow): void {
   });
 }
 
-export function confirmHostRemoval(host: HostRow): void {
-  const { name, drain } = host;
+export function confirmHostRemoval({ name, drain }: HostRow): void {
   showConfirmDialog({
     title: `Remove the host ${name}`,
     body: (
@@ -98,8 +86,8 @@ export function confirmHostRemoval(host: HostRow): void {
     button: `Remove ${name}`,
     isDestructive: true,
     execute: async ({ reason }) => {
-      await checkDrainUnchanged(host);
-      await sendJson('DELETE', apiPath(['hosts', name], { reason }));
+      const overrideRevision = String(drain?.revision ?? 0);
+      await sendJson('DELETE', apiPath(['hosts', name], { reason, overrideRevision }));
       location.hash = buildHref('hosts');
       return { text: `${name} was removed.`, dedupeKey: name };
     },

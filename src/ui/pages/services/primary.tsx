@@ -4,7 +4,6 @@ import type { PrimarySummary, ServicePageView } from '../../../common/model/ui-v
 import { formatCommand } from '../../components/cli-command.js';
 import { showConfirmDialog } from '../../components/confirm-dialog.js';
 import { apiPath, sendJson } from '../../data/api-client.js';
-import { createConflictError, fetchCurrentView } from '../../data/current-view.js';
 import { formatInteger } from '../../format/number-format.js';
 import { buildHref } from '../../router.js';
 
@@ -71,11 +70,8 @@ export function confirmPromote({ service: { name }, primary }: ServicePageView, 
     button: `Promote ${id}`,
     isDestructive: true,
     execute: async ({ reason }) => {
-      const current = (await fetchCurrentView<ServicePageView>('service', { name })).primary
-        ?.current;
-      if (current !== undefined && current !== replaced && current !== id)
-        throw createConflictError(`${current} is now the primary. Cancel, and review the service.`);
-      await sendJson('PUT', apiPath(['services', name, 'primary']), { id, reason });
+      const body = { id, reason, expectedPrimary: replaced ?? '' };
+      await sendJson('PUT', apiPath(['services', name, 'primary']), body);
       return { text: `${name}/${id} was promoted.` };
     },
   });

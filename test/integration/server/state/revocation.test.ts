@@ -21,7 +21,7 @@ it('the cost of previewing an RBAC change in one namespace does not depend on se
   const measureFastestMs = (root: string): number => {
     const times = Array.from({ length: 7 }, () => {
       const startMs = performance.now();
-      driver.tree.previewRule(root, setRule('cert:ann', roleBinding('caller')));
+      driver.tree.previewRule(root, setRule('cert:ann', roleBinding('caller'))).losses;
       return performance.now() - startMs;
     });
     return Math.min(...times);

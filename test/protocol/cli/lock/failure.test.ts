@@ -66,13 +66,13 @@ it("a denied lock suggests grants for the lock's path, not for its generated seq
     exitCode: 125,
     message: mentioning('token:web', PATH),
     hint: mentioning(
-      "rollcall access role set locker 'read /locks' 'write /locks'",
-      'grant token:web',
+      "rollcall access role set locker:locks 'read /locks' 'write /locks'",
+      'grant token:web locker:locks --add',
     ),
   });
   expect((await describeDenial(web, PATH)).message).not.toContain('lock-');
   expect((await describeDenial(web, '/own/place')).hint).toContain(
-    "'read /own/place' 'write /own/place'",
+    "locker:own:place 'read /own/place' 'write /own/place'",
   );
   expect(await describeDenial(cluster.connect(), PATH)).toEqual({
     exitCode: 125,

@@ -187,6 +187,6 @@ describe('a review', () => {
 
   it('is predicted by the preview of a rule change', () => {
     const impact = { service: 'web', instances: 1, leaving: 1 };
-    expect(setUp().tree.previewRule('/', demotion)).toEqual([impact]);
+    expect(setUp().tree.previewRule('/', demotion).losses).toEqual([impact]);
   });
 });

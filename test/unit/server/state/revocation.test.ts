@@ -106,7 +106,7 @@ describe('a change of access rules', () => {
   it('previewRule reports the instances that a rule change would deregister, without applying it', () => {
     const { driver, hasLost } = registerAs();
     const preview = (change: Parameters<typeof driver.tree.previewRule>[1]) =>
-      driver.tree.previewRule('/', change);
+      driver.tree.previewRule('/', change).losses;
     const loss = [{ service: 'web', instances: 1, leaving: 1 }];
     expect(preview(demoteToCaller('cert:web'))).toEqual(loss);
     expect(preview(setRule('web', { kind: 'role', grants: ['read web'] }))).toEqual(loss);

@@ -385,18 +385,20 @@ class HostsResponse(_message.Message):
     def __init__(self, hosts: _Optional[_Iterable[_Union[Host, _Mapping]]] = ..., revision: _Optional[int] = ..., next_after: _Optional[str] = ...) -> None: ...
 
 class DrainHostRequest(_message.Message):
-    __slots__ = ("host", "actor", "reason", "until", "force")
+    __slots__ = ("host", "actor", "reason", "until", "force", "override_revision")
     HOST_FIELD_NUMBER: _ClassVar[int]
     ACTOR_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
     FORCE_FIELD_NUMBER: _ClassVar[int]
+    OVERRIDE_REVISION_FIELD_NUMBER: _ClassVar[int]
     host: str
     actor: str
     reason: str
     until: int
     force: bool
-    def __init__(self, host: _Optional[str] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ..., until: _Optional[int] = ..., force: _Optional[bool] = ...) -> None: ...
+    override_revision: int
+    def __init__(self, host: _Optional[str] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ..., until: _Optional[int] = ..., force: _Optional[bool] = ..., override_revision: _Optional[int] = ...) -> None: ...
 
 class DrainHostResponse(_message.Message):
     __slots__ = ("revision",)
@@ -423,14 +425,16 @@ class UndrainHostResponse(_message.Message):
     def __init__(self, revision: _Optional[int] = ...) -> None: ...
 
 class RemoveHostRequest(_message.Message):
-    __slots__ = ("host", "actor", "reason")
+    __slots__ = ("host", "actor", "reason", "override_revision")
     HOST_FIELD_NUMBER: _ClassVar[int]
     ACTOR_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    OVERRIDE_REVISION_FIELD_NUMBER: _ClassVar[int]
     host: str
     actor: str
     reason: str
-    def __init__(self, host: _Optional[str] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
+    override_revision: int
+    def __init__(self, host: _Optional[str] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ..., override_revision: _Optional[int] = ...) -> None: ...
 
 class RemoveHostResponse(_message.Message):
     __slots__ = ("revision",)
@@ -996,16 +1000,18 @@ class DropSuspectsResponse(_message.Message):
     def __init__(self, revision: _Optional[int] = ..., instances: _Optional[int] = ...) -> None: ...
 
 class PromoteRequest(_message.Message):
-    __slots__ = ("service", "id", "actor", "reason")
+    __slots__ = ("service", "id", "actor", "reason", "expected_primary")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     ACTOR_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_PRIMARY_FIELD_NUMBER: _ClassVar[int]
     service: str
     id: str
     actor: str
     reason: str
-    def __init__(self, service: _Optional[str] = ..., id: _Optional[str] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
+    expected_primary: str
+    def __init__(self, service: _Optional[str] = ..., id: _Optional[str] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ..., expected_primary: _Optional[str] = ...) -> None: ...
 
 class PromoteResponse(_message.Message):
     __slots__ = ("revision",)

@@ -142,14 +142,16 @@ class GetSessionResponse(_message.Message):
     def __init__(self, session: _Optional[_Union[SessionInfo, _Mapping]] = ..., paths: _Optional[_Iterable[str]] = ..., revision: _Optional[int] = ..., next_after: _Optional[str] = ...) -> None: ...
 
 class RevokeSessionRequest(_message.Message):
-    __slots__ = ("session", "actor", "reason")
+    __slots__ = ("session", "actor", "reason", "nodes_revision")
     SESSION_FIELD_NUMBER: _ClassVar[int]
     ACTOR_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    NODES_REVISION_FIELD_NUMBER: _ClassVar[int]
     session: int
     actor: str
     reason: str
-    def __init__(self, session: _Optional[int] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ...) -> None: ...
+    nodes_revision: int
+    def __init__(self, session: _Optional[int] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ..., nodes_revision: _Optional[int] = ...) -> None: ...
 
 class RevokeSessionResponse(_message.Message):
     __slots__ = ("revision", "nodes")

@@ -1,7 +1,7 @@
-/** Examples of the conditions on overrides, and of the host of a departure (cluster version 14). */
+/** Examples of the conditions on commands, and of the host of a departure (cluster versions 14, 15). */
 import type { StateRow } from '../../../../../src/common/codec/checkpoint-row.js';
 import type { CommandBody } from '../../../../../src/common/model/command.js';
-import { asRevision, NO_SESSION } from '../../../../../src/common/model/id-types.js';
+import { asRevision, asSessionId, NO_SESSION } from '../../../../../src/common/model/id-types.js';
 
 export const OPERATOR_ROWS: Readonly<Record<string, StateRow>> = {
   'a departure from a named host': {
@@ -27,7 +27,8 @@ export const OPERATOR_ROWS: Readonly<Record<string, StateRow>> = {
   },
 };
 
-const CONDITION = { actor: 'ann', reason: '', overrideRevision: 300 };
+const AUTHOR = { actor: 'ann', reason: '' };
+const CONDITION = { ...AUTHOR, overrideRevision: 300 };
 
 export const OPERATOR_BODIES: Readonly<Record<string, CommandBody>> = {
   'a conditional undrain': {
@@ -39,4 +40,32 @@ export const OPERATOR_BODIES: Readonly<Record<string, CommandBody>> = {
     ...CONDITION,
   },
   'a conditional undrain of a host': { kind: 'undrainHost', host: 'vm-1', ...CONDITION },
+  'a conditional drain of a host': {
+    kind: 'drainHost',
+    host: 'vm-1',
+    until: 0,
+    force: false,
+    ...CONDITION,
+  },
+  'a conditional removal of a host': { kind: 'removeHost', host: 'vm-1', ...CONDITION },
+  'a conditional promotion': {
+    kind: 'promote',
+    service: 'db',
+    id: 'b',
+    expectedPrimary: 'a',
+    ...AUTHOR,
+  },
+  'a conditional revocation': {
+    kind: 'revokeSession',
+    session: asSessionId(7),
+    nodesRevision: 300,
+    ...AUTHOR,
+  },
+  'a conditional grant': {
+    kind: 'setRule',
+    name: 'cert:ann',
+    rule: { kind: 'holder', roles: ['caller', 'flags'] },
+    expectedRoles: ['caller'],
+    ...AUTHOR,
+  },
 };
