@@ -21,6 +21,10 @@ const (
 	penaltyTime        = time.Minute
 )
 
+// A shared penalty counts the same. It needs enough other instances to take the calls, and is
+// sometimes ignored, so that its server can succeed again.
+const sharedPenaltyInstancesMin, sharedPenaltyIgnoredOneIn = 3, 100
+
 const oldSide, newSide = 0, 1
 
 type splitKey struct{}
@@ -67,6 +71,9 @@ type balancer struct {
 	sides    [2]weightedSet
 	routing  *pb.SplitRouting
 	reporter *reporter
+	// penalized has the IDs with a shared penalty. They do not count while the list is stale.
+	penalized map[string]bool
+	isStale   bool
 }
 
 // set adds, updates or, for nil, removes the endpoint of an instance.
@@ -142,33 +149,36 @@ func (b *balancer) pick(side int, isUsable func(*endpoint) bool) *endpoint {
 	if first == nil {
 		return nil
 	}
-	load := first.takeLoad()
+	var penalized map[string]bool
+	if len(b.penalized) > 0 && !b.isStale && rand.N(sharedPenaltyIgnoredOneIn) > 0 &&
+		set.hasAtLeast(sharedPenaltyInstancesMin, isUsable) {
+		penalized = b.penalized
+	}
+	load := first.takeLoad(penalized)
 	if load == 0 {
 		return first
 	}
 	if second := set.sample(isUsable); second != first && second != nil {
-		if second.takeLoad()*first.weight < load*second.weight {
+		if second.takeLoad(penalized)*first.weight < load*second.weight {
 			return second
 		}
 		return first
 	}
 	// An instance that hangs or fails must not win because it was sampled twice.
 	other := set.sample(func(e *endpoint) bool { return e != first && isUsable(e) })
-	if other != nil && (other.takeLoad()+1)*max(first.weight, other.weight) < (load+1)*other.weight {
+	if other != nil && (other.takeLoad(penalized)+1)*max(first.weight, other.weight) < (load+1)*other.weight {
 		return other
 	}
 	return first
 }
 
-// takeLoad returns the active calls with the penalty, and uses up one of its comparisons.
-func (e *endpoint) takeLoad() int64 {
-	load := int64(e.active.Load())
-	if e.penalty > 0 {
-		if e.penalty--; time.Now().Before(e.penaltyExpires) {
-			load++
-		}
+// takeLoad returns the active calls, plus one for any penalty. It uses up one comparison.
+func (e *endpoint) takeLoad(penalized map[string]bool) int64 {
+	hasPenalty := e.penalty > 0 && time.Now().Before(e.penaltyExpires)
+	if e.penalty = max(e.penalty-1, 0); hasPenalty || penalized[e.id] {
+		return int64(e.active.Load()) + 1
 	}
-	return load
+	return int64(e.active.Load())
 }
 
 type outcome int
@@ -180,13 +190,29 @@ const (
 	cancelled
 )
 
-// finish ends a call that was counted in e.active.
+// begin counts a call, until finish.
+func (v *View) begin(e *endpoint) {
+	e.active.Add(1)
+	v.overdue.startWait(e)
+}
+
+func (v *View) reportOverdue(e *endpoint) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if !v.balancer.penalized[e.id] {
+		v.reporter.signal(&pb.InstanceSignal{Service: v.service, Id: e.id, Kind: "overdue"})
+	}
+}
+
+// finish ends a call.
 func (v *View) finish(e *endpoint, result outcome, latency time.Duration) {
 	if e.active.Add(-1) == 0 && e.isRemoved.Load() {
 		e.closeIdleConnections()
 	}
-	if result == cancelled {
+	if v.overdue.endWait(e); result == cancelled {
 		return
+	} else if result != failed {
+		v.overdue.addResponse(latency)
 	}
 	v.mu.Lock()
 	stage, isNew := v.balancer.label(e.instance)

@@ -40,8 +40,6 @@ func (k *cache) update(change func()) {
 	k.changed.notify()
 }
 
-func (k *cache) setStale(isStale bool) { k.update(func() { k.isStale = isStale }) }
-
 // awaitState waits until isMet, which runs under the mutex, returns true.
 func (k *cache) awaitState(ctx context.Context, isMet func() bool) *Error {
 	for {

@@ -222,7 +222,7 @@ func (b *channelBalancer) Pick(info grpcbalancer.PickInfo) (grpcbalancer.PickRes
 	}
 	var result grpcbalancer.PickResult
 	if e != nil {
-		e.active.Add(1)
+		v.begin(e)
 		start := time.Now()
 		result.SubConn = b.subConns[e.instance.getHostPort(port)].SubConn
 		result.Done = func(done grpcbalancer.DoneInfo) { v.finish(e, classifyRPC(done), time.Since(start)) }

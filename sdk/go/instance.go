@@ -119,9 +119,10 @@ func (c *Client) WatchInstances(ctx context.Context, service string, filter *Fil
 // A subscription turns the messages of Catalog.Subscribe into whole snapshots and revisions.
 type subscription struct {
 	cursor
-	onSnapshot func(instances []Instance, keepPrevious time.Duration)
-	onChanges  func([]InstanceEvent)
-	onRouting  func(*pb.SplitRouting)
+	onSnapshot  func(instances []Instance, keepPrevious time.Duration)
+	onChanges   func([]InstanceEvent)
+	onRouting   func(*pb.SplitRouting)
+	onPenalties func(ids []string)
 
 	// These hold the chunks of an unfinished snapshot or revision.
 	instances []Instance
@@ -140,6 +141,9 @@ func (s *subscription) run(ctx context.Context, c *Client, request *pb.Subscribe
 	}
 	return c.keepOpen(ctx, func(ctx context.Context, m *member) *Error {
 		s.instances, s.events, request.AfterRevision = nil, nil, s.revision
+		if request.WithPenalties {
+			defer s.onPenalties(nil)
+		}
 		return receive(s.resume(ctx), m, m.data, func(ctx context.Context) (grpc.ClientStream, error) {
 			return pb.NewCatalogClient(m.data).Subscribe(ctx, request)
 		}, s.handle)
@@ -151,6 +155,8 @@ func (s *subscription) handle(response *pb.SubscribeResponse) *Error {
 	switch kind := response.Kind.(type) {
 	case *pb.SubscribeResponse_SplitRouting:
 		s.onRouting(kind.SplitRouting)
+	case *pb.SubscribeResponse_Penalties:
+		s.onPenalties(kind.Penalties.Ids)
 	case *pb.SubscribeResponse_Snapshot:
 		s.events, s.instances = nil, slices.Grow(s.instances, len(kind.Snapshot.Instances))
 		for _, instance := range kind.Snapshot.Instances {

@@ -33,4 +33,5 @@ const (
 	// A member accepts no more than these.
 	labelBytesMax, keyErrorBytesMax, checkOutputBytesMax = 256, 256, 4096
 	reportRowsMax, activeRowsMax, failingKeysMax         = 200, 1000, 100
+	signalBurstMax                                       = 5
 )

@@ -106,7 +106,7 @@ func (r *Registration) buildRequest(service string) *Error {
 	request := &pb.RegisterStreamRequest{
 		Service: service, Id: o.ID, Address: o.Address, Protocol: o.Protocol, BasePath: o.BasePath,
 		Ports: o.Ports, Tags: o.Tags, Zone: o.Zone, Takeover: o.Takeover, Label: r.client.label,
-		Host: os.Getenv("ROLLCALL_HOST"), HeartbeatIntervalMs: heartbeatIntervalMs,
+		Host: os.Getenv("ROLLCALL_HOST"), HeartbeatIntervalMs: heartbeatIntervalMs, AnswersPings: true,
 	}
 	if r.listener != nil {
 		if address, isTCP := r.listener.Addr().(*net.TCPAddr); isTCP {
@@ -161,7 +161,11 @@ func (r *Registration) keepRegistered(goroutines *sync.WaitGroup) {
 			err := receive(ctx, m, s.channel, func(ctx context.Context) (grpc.ClientStream, error) {
 				return pb.NewCatalogClient(s.channel).RegisterStream(ctx, request)
 			}, func(response *pb.RegisterStreamResponse) *Error {
-				r.modify(func() { r.handle(s, &holder, response) })
+				if response.Ping {
+					goroutines.Go(func() { r.answerPing(ctx, s) })
+				} else {
+					r.modify(func() { r.handle(s, &holder, response) })
+				}
 				return nil
 			})
 			if cancel(); err.Code == ErrDeregistered {
@@ -224,6 +228,14 @@ func (r *Registration) handle(s *registerStream, holder **registerStream, respon
 			r.client.warn("an instance is unlisted until its ID is free again", newReplacedError(response.Instance.Id))
 		})
 	}
+}
+
+// answerPing shows that this process runs. The member repeats a ping, so a failure needs no retry.
+func (r *Registration) answerPing(ctx context.Context, s *registerStream) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	instance := r.Instance()
+	_, _ = pb.NewCatalogClient(s.channel).AnswerPing(ctx, &pb.AnswerPingRequest{Service: instance.Service, Id: instance.ID})
 }
 
 func newReplacedError(id string) *Error {

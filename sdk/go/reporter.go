@@ -49,6 +49,8 @@ type reporter struct {
 	due, sentAt time.Time
 	// removed has the endpoints that are no longer picked, and still have calls in flight.
 	removed map[*endpoint]bool
+	// signals belongs to the latest stream.
+	signals chan *pb.InstanceSignal
 }
 
 func newReporter() *reporter {
@@ -91,6 +93,16 @@ func (r *reporter) trackRemoved(e *endpoint) {
 	r.removed[e] = true
 }
 
+// signal sends a signal at once, or drops it.
+func (r *reporter) signal(signal *pb.InstanceSignal) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	select {
+	case r.signals <- signal:
+	default:
+	}
+}
+
 func (r *reporter) hasCalls() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,12 +113,18 @@ func (r *reporter) hasCalls() bool {
 func (r *reporter) run(m *member, stream grpc.BidiStreamingClient[pb.StreamRequest, pb.StreamResponse]) {
 	var lastActive map[[2]string][2]uint32
 	var activeSentAt time.Time
+	signals := make(chan *pb.InstanceSignal, signalBurstMax)
+	r.mu.Lock()
+	r.signals = signals
+	r.mu.Unlock()
 	for ticks, isLast := time.Tick(activeCheckInterval), false; !isLast; {
 		select {
 		case <-m.ctx.Done():
 			return
 		case <-m.flush:
 			isLast = true
+		case signal := <-signals:
+			_ = stream.Send(&pb.StreamRequest{Signals: []*pb.InstanceSignal{signal}})
 		case <-ticks:
 		}
 		request, active := &pb.StreamRequest{Calls: r.takeCalls(isLast)}, r.countActive()

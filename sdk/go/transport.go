@@ -120,7 +120,7 @@ func (t *transport) acquire(ctx context.Context, side *int, tried []*endpoint) (
 	}
 	for _, side := range [...]int{*side, 1 - *side} {
 		if e := b.pick(side, isUsable); e != nil {
-			e.active.Add(1)
+			t.view.begin(e)
 			return e, e.instance
 		}
 	}
@@ -212,6 +212,7 @@ func (a *attempt) send(p *pool, request *http.Request, body io.ReadCloser) (*htt
 	}
 	p.rewriteLocation(response, outgoing.URL)
 	a.endpoint.responding.Add(1)
+	a.view.overdue.endWait(a.endpoint)
 	a.ReadCloser, response.Request = response.Body, request
 	if response.Body == http.NoBody {
 		a.finish(a.result)

@@ -16,6 +16,7 @@ type View struct {
 	cache
 	service  string
 	reporter *reporter
+	overdue  overdueDetector
 
 	// The mutex of the cache guards the rest. listed is what the view publishes. It has the same
 	// content as cluster, except while previous is set.
@@ -44,9 +45,9 @@ func (c *Client) newView(service string, filter *Filter) (*View, *Error) {
 	v := &View{service: service, reporter: c.reporter, listed: map[string]*Instance{}}
 	v.balancer = balancer{endpoints: map[string]*endpoint{}, routing: &pb.SplitRouting{}, reporter: c.reporter}
 	request := newSubscribeRequest(service, filter)
-	request.WithSplitRouting = true
-	s := &subscription{onSnapshot: v.replace, onChanges: v.apply}
-	s.onStale = v.setStale
+	request.WithSplitRouting, request.WithPenalties, v.overdue.report = true, true, v.reportOverdue
+	s := &subscription{onSnapshot: v.replace, onChanges: v.apply, onPenalties: v.setPenalties}
+	s.onStale = func(isStale bool) { v.update(func() { v.isStale, v.balancer.isStale = isStale, isStale }) }
 	s.onRouting = func(routing *pb.SplitRouting) { v.update(func() { v.balancer.setRouting(routing) }) }
 	return v, v.start(c, func(ctx context.Context) *Error { return s.run(ctx, c, request) }, func() {
 		v.forgetPrevious()
@@ -112,6 +113,16 @@ func (v *View) apply(events []InstanceEvent) {
 			v.publish(id)
 		}
 	})
+}
+
+// setPenalties does not notify, because a penalty is no change of the list.
+func (v *View) setPenalties(ids []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.balancer.penalized = map[string]bool{}
+	for _, id := range ids {
+		v.balancer.penalized[id] = true
+	}
 }
 
 func (v *View) forgetPrevious() {

@@ -65,3 +65,12 @@ func (s *weightedSet) sample(isUsable func(*endpoint) bool) *endpoint {
 	}
 	return picked
 }
+
+func (s *weightedSet) hasAtLeast(count int, isUsable func(*endpoint) bool) bool {
+	for i := 0; i < len(s.endpoints) && count > 0; i++ {
+		if isUsable(s.endpoints[i]) {
+			count--
+		}
+	}
+	return count == 0
+}

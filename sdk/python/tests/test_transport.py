@@ -12,6 +12,7 @@ from support import eventually, reserve_closed_port, serve
 import rollcall
 from rollcall._core.balancer import Balancer
 from rollcall._core.discovery import parse_instance
+from rollcall._core.overdue import OverdueDetector
 from rollcall._core.reports import Reporter
 from rollcall.v1 import catalog_pb2
 
@@ -117,7 +118,7 @@ def test_threads_share_a_transport(start):
 
 
 def create_balancer(**weights):
-    balancer = Balancer("web", Reporter())
+    balancer = Balancer("web", Reporter(), OverdueDetector(lambda _: None))
     for name, weight in weights.items():
         instance = parse_instance(catalog_pb2.Instance(id=name, weight=weight))
         balancer.set(name, dataclasses.replace(instance, state="UP"))
@@ -145,3 +146,30 @@ def test_an_instance_with_a_hanging_call_gets_no_other():
     balancer = create_balancer(a=100, b=100)
     hanging = balancer.start_call(None, "")
     assert hanging.instance.id not in count_picks(balancer, 100)
+
+
+def test_a_shared_penalty_needs_three_instances_and_is_sometimes_ignored():
+    balancer = create_balancer(a=100, b=100, c=100)
+    balancer.penalized = {"a"}
+    assert 20 < count_picks(balancer, 20_000)["a"] < 150
+    balancer.set("c", None)
+    assert count_picks(balancer, 1000)["a"] > 400
+
+
+@pytest.mark.parametrize(
+    ("responses", "latency", "limit"), [(4, 0.001, 60), (5, 0.001, 0.25), (5, 0.4375, 0.875)]
+)
+def test_a_wait_is_reported_once_when_it_is_overdue(responses, latency, limit):
+    now, timers, reports = 0, [], []
+    detector = OverdueDetector(lambda delay: timers.append(now + delay), lambda: now)
+    for _ in range(responses):
+        detector.add_response(latency)
+    detector.start_wait("hung")
+    detector.start_wait("healthy")
+    now = 0.125
+    detector.start_wait("hung")
+    detector.end_wait("healthy")
+    while timers:
+        (now,), timers[:] = timers, []
+        reports += [(instance_id, now) for instance_id in detector.check()]
+    assert reports == [("hung", limit)]

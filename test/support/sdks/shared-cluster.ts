@@ -15,6 +15,7 @@ export interface Scenario {
   readonly program: SdkProgram;
   /** A client of the Node.js SDK, with which the test changes and observes the cluster. */
   readonly client: InternalClient;
+  readonly endpoints: readonly string[];
   /** A service name and a path that no other test uses. */
   readonly service: string;
   readonly path: string;
@@ -44,7 +45,14 @@ export function useSharedCluster() {
           timeoutMs: WAIT_TIMEOUT_MS,
         });
         const service = `${language}-${count++}`;
-        await run({ program, client, service, path: `/tests/${service}`, context });
+        await run({
+          program,
+          client,
+          endpoints: cluster.endpoints,
+          service,
+          path: `/tests/${service}`,
+          context,
+        });
         await program.end();
       });
   };

@@ -11,10 +11,15 @@ from collections.abc import Collection
 from ..errors import NoInstanceError
 from ..model import Instance
 from ..v1 import catalog_pb2
+from .overdue import OverdueDetector
 from .reports import ActiveRow, Outcome, Reporter
 
 _PENALTY_COMPARISONS = 20
 _PENALTY_SECONDS = 60.0
+# A shared penalty needs enough other instances to take the calls, and is sometimes ignored, so that
+# its server can succeed again.
+_SHARED_PENALTY_INSTANCES_MIN = 3
+_SHARED_PENALTY_IGNORED = 1 / 100
 _MASK = 0xFFFFFFFF
 
 
@@ -30,12 +35,13 @@ class Endpoint:
         self.penalty_comparisons = 0
         self.penalty_until = 0.0
 
-    def take_load(self) -> int:
-        """Returns the active calls, plus one after a failure. That uses up one comparison."""
-        if self.penalty_comparisons <= 0:
-            return len(self.calls)
-        self.penalty_comparisons -= 1
-        return len(self.calls) + (time.monotonic() < self.penalty_until)
+    def take_load(self, penalized: Collection[str]) -> int:
+        """Returns the active calls, plus one for any penalty. That uses up one comparison."""
+        has_penalty = self.instance.id in penalized
+        if self.penalty_comparisons > 0:
+            self.penalty_comparisons -= 1
+            has_penalty |= time.monotonic() < self.penalty_until
+        return len(self.calls) + has_penalty
 
 
 class Call:
@@ -53,6 +59,8 @@ class Call:
 
     def mark_response(self) -> None:
         self.duration = time.perf_counter() - self._started_at
+        with self._balancer.lock:
+            self._balancer.overdue.end_wait(self.instance.id)
 
     def end(self, outcome: Outcome) -> None:
         """Ends the call. Only the first outcome counts."""
@@ -92,17 +100,21 @@ class _Pool:
         self.weight -= endpoint.instance.weight
         self._capacity -= bound
 
-    def choose(self, tried: Collection[Endpoint]) -> Endpoint | None:
+    def choose(self, tried: Collection[Endpoint], penalized: Collection[str]) -> Endpoint | None:
         """Returns the less loaded of two weighted draws. A tie goes to the first."""
         excluded = [each for each in tried if each in self._positions]
         for endpoint in excluded:
             self.discard(endpoint)
+        if penalized and (
+            len(self) < _SHARED_PENALTY_INSTANCES_MIN or random.random() < _SHARED_PENALTY_IGNORED
+        ):
+            penalized = ()
         chosen = self._draw() if self._positions else None
-        if chosen and len(self._positions) > 1 and (load := chosen.take_load()):
+        if chosen and len(self._positions) > 1 and (load := chosen.take_load(penalized)):
             other = self._draw()
             if other is chosen:
                 other = self._draw_rival(chosen)
-            if other is not chosen and other.take_load() < load:
+            if other is not chosen and other.take_load(penalized) < load:
                 chosen = other
         for endpoint in excluded:
             self.add(endpoint)
@@ -133,7 +145,10 @@ class _Pool:
 class Balancer:
     """The endpoints of one service. `set` and `set_split` need the lock."""
 
-    def __init__(self, service: str, reporter: Reporter) -> None:
+    def __init__(self, service: str, reporter: Reporter, overdue: OverdueDetector) -> None:
+        self.overdue = overdue
+        self.penalized: Collection[str] = ()
+        """The IDs of the instances whose shared penalty counts."""
         self.lock = reporter.lock
         self.endpoints: dict[str, Endpoint] = {}
         self._service = service
@@ -170,8 +185,8 @@ class Balancer:
             endpoint = None
             if self._split.pins_keys:
                 side = self._choose_side(key, port_name, tried)
-                endpoint = self._get_pool(port_name, side).choose(tried)
-            endpoint = endpoint or self._get_pool(port_name, None).choose(tried)
+                endpoint = self._get_pool(port_name, side).choose(tried, self.penalized)
+            endpoint = endpoint or self._get_pool(port_name, None).choose(tried, self.penalized)
             if endpoint is None:
                 if not tried:
                     self._reporter.record((self._service, "", "", False), "failure", 0)
@@ -182,6 +197,7 @@ class Balancer:
                 )
             call = Call(self, endpoint)
             endpoint.calls.add(call)
+            self.overdue.start_wait(call.instance.id)
             return call
 
     def end_call(self, call: Call, outcome: Outcome, duration_us: int) -> None:
@@ -190,8 +206,11 @@ class Balancer:
             if call not in endpoint.calls:
                 return
             endpoint.calls.remove(call)
+            self.overdue.end_wait(instance.id)
             if outcome == "cancelled":
                 return
+            if outcome != "failure":
+                self.overdue.add_response(duration_us / 1e6)
             split, stage, is_new = self._split, "", False
             if split.tag and not instance.region:
                 is_new = self._is_new(instance)

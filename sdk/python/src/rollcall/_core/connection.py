@@ -73,6 +73,12 @@ class Connection:
             self._current = None
             channel.retire()
 
+    def send_signal(self, service: str, instance_id: str, kind: str) -> None:
+        """Sends a signal about an instance at once, or drops it."""
+        if self._current and self._stream:
+            signal = sessions_pb2.InstanceSignal(service=service, id=instance_id, kind=kind)
+            self._stream.send(sessions_pb2.StreamRequest(signals=[signal]))
+
     async def run_stream(
         self, open_stream: Callable[[Channel], Stream], handle: Callable[[Any], None]
     ) -> None:

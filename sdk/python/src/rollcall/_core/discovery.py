@@ -4,11 +4,12 @@ import asyncio
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from ..model import Instance, InstanceChange, InstanceSnapshot, InstanceState
+from ..model import Freshness, Instance, InstanceChange, InstanceSnapshot, InstanceState
 from ..v1 import catalog_pb2 as pb
 from . import limits
 from .balancer import Balancer
 from .engine import Engine
+from .overdue import OverdueDetector
 from .subscription import Subscription, Watch
 
 _STATES: dict[int, InstanceState] = {
@@ -133,8 +134,10 @@ class View(_InstanceSubscription):
 
     def __init__(self, engine: Engine, request: pb.SubscribeRequest) -> None:
         super().__init__(engine, request)
-        self._request.with_split_routing = True
-        self.balancer = Balancer(request.service, self.connection.reporter)
+        self._request.with_split_routing = self._request.with_penalties = True
+        overdue = OverdueDetector(self._schedule_overdue_check)
+        self.balancer = Balancer(request.service, self.connection.reporter, overdue)
+        self._penalized = frozenset[str]()
         self._cluster: dict[str, Instance] = {}
         self._published: dict[str, Instance] = {}
         self._sorted: tuple[Instance, ...] | None = None
@@ -153,8 +156,34 @@ class View(_InstanceSubscription):
         if kind == "split_routing":
             with self.balancer.lock:
                 self.balancer.set_split(message.split_routing)
+        elif kind == "penalties":
+            self._set_penalties(frozenset(message.penalties.ids))
         else:
             super()._handle_data(kind, message)
+
+    def _create_request(self) -> pb.SubscribeRequest:
+        self._set_penalties(frozenset())
+        return super()._create_request()
+
+    def _on_freshness(self, event: Freshness) -> None:
+        self._set_penalties(self._penalized)
+
+    def _finish(self) -> None:
+        self._set_penalties(frozenset())
+        super()._finish()
+
+    def _set_penalties(self, ids: frozenset[str]) -> None:
+        self._penalized = ids
+        self.balancer.penalized = () if self.is_loaded and self.is_stale else ids
+
+    def _schedule_overdue_check(self, delay: float) -> None:
+        self.runtime.post(lambda: self.runtime.loop.call_later(delay, self._report_overdue))
+
+    def _report_overdue(self) -> None:
+        with self.balancer.lock:
+            overdue = self.balancer.overdue.check()
+        for instance_id in set(overdue) - self._penalized:
+            self.connection.send_signal(self._request.service, instance_id, "overdue")
 
     def _publish_snapshot(self, snapshot: InstanceSnapshot, keep_previous: float) -> None:
         if keep_previous and self._published:

@@ -22,7 +22,7 @@ from .config import check_options, logger, split_endpoint
 from .discovery import parse_instance
 from .engine import Engine, Resource, is_forked
 from .rpc import Channel, Stream
-from .runtime import Backoff, Callback, Flag
+from .runtime import Backoff, Callback, Flag, call_soon
 from .workers import Workers
 
 _FINAL_CODES = ("DEREGISTERED", "ID_IN_USE", "DENIED", "INVALID_ARGUMENT", "TOO_LARGE")
@@ -87,6 +87,7 @@ class Registration(Resource):
         self._is_standby = False
         """True while another worker keeps the instance registered."""
         self._has_successor = False
+        self._is_ping_queued = False
 
     async def prepare_lifespan(self, *, is_ready: bool) -> None:
         if self._is_worker:
@@ -322,6 +323,8 @@ class Registration(Resource):
                 link.close()
 
     def _handle(self, link: _Link, response: pb.RegisterStreamResponse) -> None:
+        if response.ping:
+            return self._handle_ping()
         if self._link is not link:
             if self._link:
                 self._link.close()
@@ -336,6 +339,25 @@ class Registration(Resource):
             self.instance, self._is_standby = parse_instance(response.instance), False
             request.id, request.address = self.instance.id, self.instance.address
         self._changed.notify()
+
+    def _handle_ping(self) -> None:
+        """Answers by way of the application's loop, because a blocked one serves no request."""
+        if not self._app_loop or not self._app_loop.is_running():
+            self._answer_ping()
+        elif not self._is_ping_queued:
+            self._is_ping_queued = True
+            call_soon(self._app_loop, lambda: self.runtime.post(self._answer_ping))
+
+    def _answer_ping(self) -> None:
+        async def send(link: _Link) -> None:
+            request = pb.AnswerPingRequest(service=self._request.service, id=self._request.id)
+            # The member repeats a ping until it is answered.
+            with contextlib.suppress(RollcallError):
+                await self._call(link, "AnswerPing", request, pb.AnswerPingResponse)
+
+        self._is_ping_queued = False
+        if link := self._get_open_link():
+            self.runtime.spawn(send(link))
 
     def _get_open_link(self) -> _Link | None:
         """Returns the stream's link, unless an update on it could address a successor."""
@@ -464,6 +486,7 @@ def _create_request(service: str, port: int, options: RegisterOptions) -> pb.Reg
         hostname=socket.gethostname(),
         label=f"{socket.gethostname()}/{os.getpid()} python",
         heartbeat_interval_ms=limits.HEARTBEAT_MS,
+        answers_pings=True,
     )
 
 
