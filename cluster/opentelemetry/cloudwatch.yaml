@@ -15,7 +15,7 @@ receivers:
             - source_labels: [__name__]
               action: keep
               regex: >-
-                rollcall_(failure_tolerance|members_missing|overloaded|expiry_postponed_seconds_total|services_unhealthy|service_health|rollout|split_(weight|share)_percent|region_(failover|link_up)|resource_(used|limit)|host_problems|agent_problem|service_(expected|up)_instances|service_calls_total|service_call_seconds(_bucket|_sum|_count)?|instances|departures_total|subscribers|raft_term|digest_mismatches_total|connections(_limit)?|(pending|storage)_bytes(_limit)?|process_(open_fds|max_fds|cpu_seconds_total|start_time_seconds)|disk_free_bytes|log_fsync_max_seconds|certificate_(expiry_seconds|refused)|access_tokens_expiring|backup_(age|interval)_seconds)
+                rollcall_(failure_tolerance|members_missing|overloaded|expiry_postponed_seconds_total|services_unhealthy|service_health|rollout|split_(weight|share)_percent|region_(failover|link_up)|resource_(used|limit)|host_problems|group_unserved_keys|agent_problem|service_(expected|up)_instances|service_calls_total|service_call_seconds(_bucket|_sum|_count)?|instances|departures_total|subscribers|raft_term|digest_mismatches_total|connections(_limit)?|(pending|storage)_bytes(_limit)?|process_(open_fds|max_fds|cpu_seconds_total|start_time_seconds)|disk_free_bytes|log_fsync_max_seconds|certificate_(expiry_seconds|refused)|access_tokens_expiring|backup_(age|interval)_seconds)
 
 processors:
   batch:

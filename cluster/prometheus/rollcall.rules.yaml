@@ -445,6 +445,22 @@ groups:
           first_step: "Run `rollcall status` as an administrator to list the tokens. Rotate each with `rollcall access token create NAME --replace`."
           runbook: docs/operations/runbook.md#rollcalltokenexpiring
 
+      - alert: RollcallKeysUnserved
+        # The members have already waited a minute. A group that was shut down disappears just then.
+        expr: |
+          max by (cluster, group) (
+            rollcall_group_unserved_keys{job="rollcall"} unless ignoring (group) rollcall:partitioned
+          ) > 0
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $value }} keys of {{ $labels.group }} have no running owner"
+          description: These keys have been stuck, failing or without an owner for over a minute.
+          hurts_users: "Yes: the work of these keys is not done."
+          act_now: "Yes: a stuck or failing key does not move to another worker."
+          first_step: "Run `rollcall why {{ $labels.group }}`, or open the group on the Locks page of the web UI."
+          runbook: docs/operations/runbook.md#rollcallkeysunserved
+
       - alert: RollcallAgentDown
         expr: rollcall:agent_problems{reason="down"} > 0
         for: 5m

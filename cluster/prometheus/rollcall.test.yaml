@@ -545,6 +545,19 @@ tests:
           - { labels: 'ALERTS{alertname="RollcallAgentProblem", alertstate="firing", reason="token_refused", severity="ticket"}', value: 1 }
       - *quiet
 
+  - name: RollcallKeysUnserved fires once for a group, but not for one that has just been stopped
+    interval: 15s
+    input_series:
+      - { series: 'rollcall_group_unserved_keys{job="rollcall", instance="r1", group="/groups/a"}', values: '3x40 stale' }
+      - { series: 'rollcall_group_unserved_keys{job="rollcall", instance="r2", group="/groups/a"}', values: '3x40 stale' }
+      - { series: 'rollcall_group_unserved_keys{job="rollcall", instance="r1", group="/groups/stopped"}', values: '_x4 64 stale' }
+    promql_expr_test:
+      - eval_time: 1m
+        expr: ALERTS{alertstate="firing", severity!="watchdog"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="RollcallKeysUnserved", alertstate="firing", group="/groups/a", severity="page"}', value: 1 }
+      - *quiet
+
   - name: RollcallBackupOld fires when the most recent backup of any member is too old
     interval: 15s
     input_series:

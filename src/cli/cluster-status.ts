@@ -23,6 +23,7 @@ import { compareRollouts, type ServiceRollout } from '../common/model/rollout.js
 import { compareHealth } from '../common/model/service-health.js';
 import { isAboveWeight, type VersionSummary } from '../common/model/split.js';
 import { getCommandDeps, wallMs } from './command-deps.js';
+import { readUnservedGroups, type UnservedGroup } from './explain-queue.js';
 import type { InstanceName } from './option-parsers.js';
 import { note } from './output.js';
 
@@ -303,6 +304,7 @@ async function readAuditSince(client: api.Client, since: number): Promise<api.Au
 /** All fields are missing without a quorum or read permission. */
 export interface ServicesStatus {
   readonly regions?: api.Regions | undefined;
+  readonly unservedGroups?: readonly UnservedGroup[] | undefined;
   readonly registeredIntoDrain?: readonly DrainedRegistration[] | undefined;
   /** The healthy claimants that a record excludes while their service has no primary. */
   readonly superseded?: readonly InstanceName[] | undefined;
@@ -379,12 +381,14 @@ export async function readServicesStatus(
   hasQuorum: boolean,
 ): Promise<ServicesStatus> {
   if (!hasQuorum) return {};
-  const [services, regions] = await Promise.all([
+  const [services, regions, unservedGroups] = await Promise.all([
     client.services().catch(() => undefined),
     client.admin.regions().catch(() => undefined),
+    readUnservedGroups(client).catch(() => undefined),
   ]);
   return {
     regions,
+    unservedGroups,
     registeredIntoDrain:
       services && (await readRegisteredIntoDrain(client, services).catch(() => undefined)),
     ...(services && (await readClaims(client, services).catch(() => undefined))),

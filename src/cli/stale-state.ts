@@ -63,6 +63,7 @@ function withSessionReads(client: Client): Client {
     host: (name, options) => admin.host(name, local(options)),
     hosts: (options) => admin.hosts(local(options)),
     overrides: (options) => admin.overrides(local(options)),
+    queues: (options) => admin.queues(local(options)),
     regions: (options) => admin.regions(local(options)),
     service: (service, options) => admin.service(service, local(options)),
     session: (id, options) => admin.session(id, local(options)),

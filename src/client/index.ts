@@ -31,6 +31,7 @@ export type {
 } from '../common/model/errors.js';
 export { isRollcallError, RollcallError } from '../common/model/errors.js';
 export type { Cause, EventType } from '../common/model/event.js';
+export type { KeyFailure } from '../common/model/group-nodes.js';
 export type {
   CheckKind,
   CheckReport,
@@ -68,6 +69,15 @@ export type { MemberAction } from '../common/model/membership.js';
 export type { AclEntry, NodeKind, NodeStat, Override, TreeNode } from '../common/model/node.js';
 export type { CheckFunction, PeriodicCheck } from '../common/model/periodic-check.js';
 export type { PrimaryStatus } from '../common/model/primary.js';
+export type {
+  Contender,
+  KeyCounts,
+  KeyStatus,
+  LastRun,
+  Queue,
+  QueueFilter,
+  QueueList,
+} from '../common/model/queues.js';
 export type { CutOffReader } from '../common/model/reader-lag.js';
 export type {
   ImportState,
@@ -104,6 +114,7 @@ export type {
   VersionSummary,
 } from '../common/model/split.js';
 export type { StorageConsumer } from '../common/model/storage-quota.js';
+export type { QueueKind } from '../common/model/wait-queue.js';
 export type {
   AccessAdmin,
   AccessDecision,

@@ -935,6 +935,770 @@ func (x *ShareResponse) GetError() *ErrorDetail {
 	return nil
 }
 
+type QueuesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The subtree to search. Default: the whole tree.
+	Path        string      `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Consistency Consistency `protobuf:"varint,2,opt,name=consistency,proto3,enum=rollcall.v1.Consistency" json:"consistency,omitempty"`
+	MinRevision uint64      `protobuf:"varint,3,opt,name=min_revision,json=minRevision,proto3" json:"min_revision,omitempty"`
+	// Pagination cursor: the `next_after` of the previous response.
+	After string `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`
+	// If true, selects only the queue at `path` itself.
+	IsExact bool `protobuf:"varint,5,opt,name=is_exact,json=isExact,proto3" json:"is_exact,omitempty"`
+	// If set, selects the groups that have this key, and only this key of each.
+	Key string `protobuf:"bytes,6,opt,name=key,proto3" json:"key,omitempty"`
+	// If set, selects the queues with this text, in any case, in their path, in a contender's host,
+	// client or value, or in a key. Of a group's keys, it selects those that have the text.
+	Find string `protobuf:"bytes,7,opt,name=find,proto3" json:"find,omitempty"`
+	// If true, selects only the groups with a key that has had no running owner for a minute.
+	HasUnservedKeys bool `protobuf:"varint,8,opt,name=has_unserved_keys,json=hasUnservedKeys,proto3" json:"has_unserved_keys,omitempty"`
+	// The most contenders to return for each queue. Default (0): all.
+	ContenderLimit uint32 `protobuf:"varint,9,opt,name=contender_limit,json=contenderLimit,proto3" json:"contender_limit,omitempty"`
+	// The most keys to return for each group, up to 20000 and 2 MiB. Default: 0.
+	KeyLimit      uint32 `protobuf:"varint,10,opt,name=key_limit,json=keyLimit,proto3" json:"key_limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueuesRequest) Reset() {
+	*x = QueuesRequest{}
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuesRequest) ProtoMessage() {}
+
+func (x *QueuesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuesRequest.ProtoReflect.Descriptor instead.
+func (*QueuesRequest) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_coordination_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *QueuesRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *QueuesRequest) GetConsistency() Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *QueuesRequest) GetMinRevision() uint64 {
+	if x != nil {
+		return x.MinRevision
+	}
+	return 0
+}
+
+func (x *QueuesRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *QueuesRequest) GetIsExact() bool {
+	if x != nil {
+		return x.IsExact
+	}
+	return false
+}
+
+func (x *QueuesRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *QueuesRequest) GetFind() string {
+	if x != nil {
+		return x.Find
+	}
+	return ""
+}
+
+func (x *QueuesRequest) GetHasUnservedKeys() bool {
+	if x != nil {
+		return x.HasUnservedKeys
+	}
+	return false
+}
+
+func (x *QueuesRequest) GetContenderLimit() uint32 {
+	if x != nil {
+		return x.ContenderLimit
+	}
+	return 0
+}
+
+func (x *QueuesRequest) GetKeyLimit() uint32 {
+	if x != nil {
+		return x.KeyLimit
+	}
+	return 0
+}
+
+type QueuesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Sorted by path. The last queue of a page may be the first of the next. A page may be empty
+	// although others follow.
+	Queues   []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	Revision uint64   `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	// Cursor for the next page, or empty on the last page.
+	NextAfter string `protobuf:"bytes,3,opt,name=next_after,json=nextAfter,proto3" json:"next_after,omitempty"`
+	// True if the caller's roles let it read only a part of the subtree.
+	IsPartial     bool `protobuf:"varint,4,opt,name=is_partial,json=isPartial,proto3" json:"is_partial,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueuesResponse) Reset() {
+	*x = QueuesResponse{}
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueuesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueuesResponse) ProtoMessage() {}
+
+func (x *QueuesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueuesResponse.ProtoReflect.Descriptor instead.
+func (*QueuesResponse) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_coordination_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *QueuesResponse) GetQueues() []*Queue {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+func (x *QueuesResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *QueuesResponse) GetNextAfter() string {
+	if x != nil {
+		return x.NextAfter
+	}
+	return ""
+}
+
+func (x *QueuesResponse) GetIsPartial() bool {
+	if x != nil {
+		return x.IsPartial
+	}
+	return false
+}
+
+// A lock, a semaphore, an election or a group. Times are Unix milliseconds by the leader's clock.
+type Queue struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// "lock", "semaphore", "election" or "group".
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The number of permits of a semaphore, or 0 if its nodes do not declare one.
+	Limit uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The number of holders, leaders or participants.
+	HolderCount uint32 `protobuf:"varint,4,opt,name=holder_count,json=holderCount,proto3" json:"holder_count,omitempty"`
+	WaiterCount uint32 `protobuf:"varint,5,opt,name=waiter_count,json=waiterCount,proto3" json:"waiter_count,omitempty"`
+	// The holders, and then the waiters, each in the order of joining.
+	Contenders []*Contender `protobuf:"bytes,6,rep,name=contenders,proto3" json:"contenders,omitempty"`
+	// True if `contenders` follow those of the previous page. Otherwise they replace them.
+	IsContinued bool `protobuf:"varint,7,opt,name=is_continued,json=isContinued,proto3" json:"is_continued,omitempty"`
+	// Set for the lock of a periodic job.
+	LastRun *LastRun `protobuf:"bytes,8,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`
+	// Set for a group, unless an ACL hides its keys.
+	KeyCounts *KeyCounts `protobuf:"bytes,9,opt,name=key_counts,json=keyCounts,proto3" json:"key_counts,omitempty"`
+	// The requested keys. An exact match comes first, and then those without a running owner.
+	Keys []*KeyStatus `protobuf:"bytes,10,rep,name=keys,proto3" json:"keys,omitempty"`
+	// The number of keys that match the request, whether or not `keys` has them all.
+	MatchingKeys  uint32 `protobuf:"varint,11,opt,name=matching_keys,json=matchingKeys,proto3" json:"matching_keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Queue) Reset() {
+	*x = Queue{}
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Queue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Queue) ProtoMessage() {}
+
+func (x *Queue) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Queue.ProtoReflect.Descriptor instead.
+func (*Queue) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_coordination_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Queue) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Queue) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Queue) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *Queue) GetHolderCount() uint32 {
+	if x != nil {
+		return x.HolderCount
+	}
+	return 0
+}
+
+func (x *Queue) GetWaiterCount() uint32 {
+	if x != nil {
+		return x.WaiterCount
+	}
+	return 0
+}
+
+func (x *Queue) GetContenders() []*Contender {
+	if x != nil {
+		return x.Contenders
+	}
+	return nil
+}
+
+func (x *Queue) GetIsContinued() bool {
+	if x != nil {
+		return x.IsContinued
+	}
+	return false
+}
+
+func (x *Queue) GetLastRun() *LastRun {
+	if x != nil {
+		return x.LastRun
+	}
+	return nil
+}
+
+func (x *Queue) GetKeyCounts() *KeyCounts {
+	if x != nil {
+		return x.KeyCounts
+	}
+	return nil
+}
+
+func (x *Queue) GetKeys() []*KeyStatus {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *Queue) GetMatchingKeys() uint32 {
+	if x != nil {
+		return x.MatchingKeys
+	}
+	return 0
+}
+
+// A client's place in a queue.
+type Contender struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The path of its node.
+	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// "holding", "leading", "waiting" or "joined". Or "delayed" if a Consul session has ended, and
+	// its lock-delay still blocks the lock.
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// True for a reader of a read-write lock.
+	IsShared bool `protobuf:"varint,3,opt,name=is_shared,json=isShared,proto3" json:"is_shared,omitempty"`
+	// The number of permits that it has declared for a semaphore, otherwise 0.
+	Limit   uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	Session uint64 `protobuf:"varint,5,opt,name=session,proto3" json:"session,omitempty"`
+	Host    string `protobuf:"bytes,6,opt,name=host,proto3" json:"host,omitempty"`
+	// The label of its client. Without the permission `operate /`, it is known only from the node.
+	Client string `protobuf:"bytes,7,opt,name=client,proto3" json:"client,omitempty"`
+	// The first 1024 bytes of its value. Rollcall's own locks and permits have none.
+	Value string `protobuf:"bytes,8,opt,name=value,proto3" json:"value,omitempty"`
+	// When it joined the queue. For a Consul key, when that was last written.
+	Since uint64 `protobuf:"varint,9,opt,name=since,proto3" json:"since,omitempty"`
+	// The number of keys that a participant owns.
+	KeyCount uint32 `protobuf:"varint,10,opt,name=key_count,json=keyCount,proto3" json:"key_count,omitempty"`
+	// The participant's first 100 keys that have not stopped 10 s after they had to.
+	StuckKeys []string `protobuf:"bytes,11,rep,name=stuck_keys,json=stuckKeys,proto3" json:"stuck_keys,omitempty"`
+	// The participant's first 100 keys whose work keeps failing.
+	FailingKeys   []*KeyFailure `protobuf:"bytes,12,rep,name=failing_keys,json=failingKeys,proto3" json:"failing_keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Contender) Reset() {
+	*x = Contender{}
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Contender) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Contender) ProtoMessage() {}
+
+func (x *Contender) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Contender.ProtoReflect.Descriptor instead.
+func (*Contender) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_coordination_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Contender) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Contender) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Contender) GetIsShared() bool {
+	if x != nil {
+		return x.IsShared
+	}
+	return false
+}
+
+func (x *Contender) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *Contender) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *Contender) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Contender) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Contender) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *Contender) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *Contender) GetKeyCount() uint32 {
+	if x != nil {
+		return x.KeyCount
+	}
+	return 0
+}
+
+func (x *Contender) GetStuckKeys() []string {
+	if x != nil {
+		return x.StuckKeys
+	}
+	return nil
+}
+
+func (x *Contender) GetFailingKeys() []*KeyFailure {
+	if x != nil {
+		return x.FailingKeys
+	}
+	return nil
+}
+
+type LastRun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "running", "succeeded", "failed", or "interrupted" by a crash, a shutdown or a lost lock.
+	State     string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	Host      string `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	Client    string `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"`
+	StartedAt uint64 `protobuf:"varint,4,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	// 0 while the job runs, and if it could not record its end.
+	EndedAt uint64 `protobuf:"varint,5,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	// The code or name of the error of a failed run.
+	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LastRun) Reset() {
+	*x = LastRun{}
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LastRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LastRun) ProtoMessage() {}
+
+func (x *LastRun) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LastRun.ProtoReflect.Descriptor instead.
+func (*LastRun) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_coordination_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *LastRun) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *LastRun) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *LastRun) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *LastRun) GetStartedAt() uint64 {
+	if x != nil {
+		return x.StartedAt
+	}
+	return 0
+}
+
+func (x *LastRun) GetEndedAt() uint64 {
+	if x != nil {
+		return x.EndedAt
+	}
+	return 0
+}
+
+func (x *LastRun) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+type KeyCounts struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Total   uint32                 `protobuf:"varint,1,opt,name=total,proto3" json:"total,omitempty"`
+	Stuck   uint32                 `protobuf:"varint,2,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	Failing uint32                 `protobuf:"varint,3,opt,name=failing,proto3" json:"failing,omitempty"`
+	Unowned uint32                 `protobuf:"varint,4,opt,name=unowned,proto3" json:"unowned,omitempty"`
+	// The stuck, failing and unowned keys that have had no running owner for a minute.
+	Unserved uint32 `protobuf:"varint,5,opt,name=unserved,proto3" json:"unserved,omitempty"`
+	// The earliest `since` of a stuck, failing or unowned key, or 0 if there is none.
+	Since uint64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
+	// True if a participant may have more stuck or failing keys than are recorded for it.
+	IsLowerBound  bool `protobuf:"varint,7,opt,name=is_lower_bound,json=isLowerBound,proto3" json:"is_lower_bound,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyCounts) Reset() {
+	*x = KeyCounts{}
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyCounts) ProtoMessage() {}
+
+func (x *KeyCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyCounts.ProtoReflect.Descriptor instead.
+func (*KeyCounts) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_coordination_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *KeyCounts) GetTotal() uint32 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *KeyCounts) GetStuck() uint32 {
+	if x != nil {
+		return x.Stuck
+	}
+	return 0
+}
+
+func (x *KeyCounts) GetFailing() uint32 {
+	if x != nil {
+		return x.Failing
+	}
+	return 0
+}
+
+func (x *KeyCounts) GetUnowned() uint32 {
+	if x != nil {
+		return x.Unowned
+	}
+	return 0
+}
+
+func (x *KeyCounts) GetUnserved() uint32 {
+	if x != nil {
+		return x.Unserved
+	}
+	return 0
+}
+
+func (x *KeyCounts) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *KeyCounts) GetIsLowerBound() bool {
+	if x != nil {
+		return x.IsLowerBound
+	}
+	return false
+}
+
+type KeyStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// "owned", or else "stuck", "failing" or "unowned", in which it has no running owner.
+	State string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The ID of the participant that owns it, which is the name of that participant's node.
+	Owner string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The host of that participant.
+	Host string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	// 0 if the key has no owner.
+	FencingToken uint64 `protobuf:"varint,5,opt,name=fencing_token,json=fencingToken,proto3" json:"fencing_token,omitempty"`
+	// When an owned key got its owner. Any other has had no running owner since then at least.
+	Since uint64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
+	// True if it has had no running owner for a minute.
+	IsUnserved bool `protobuf:"varint,7,opt,name=is_unserved,json=isUnserved,proto3" json:"is_unserved,omitempty"`
+	// The last error of a failing key.
+	Error         string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyStatus) Reset() {
+	*x = KeyStatus{}
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyStatus) ProtoMessage() {}
+
+func (x *KeyStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_coordination_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyStatus.ProtoReflect.Descriptor instead.
+func (*KeyStatus) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_coordination_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *KeyStatus) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *KeyStatus) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *KeyStatus) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *KeyStatus) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *KeyStatus) GetFencingToken() uint64 {
+	if x != nil {
+		return x.FencingToken
+	}
+	return 0
+}
+
+func (x *KeyStatus) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *KeyStatus) GetIsUnserved() bool {
+	if x != nil {
+		return x.IsUnserved
+	}
+	return false
+}
+
+func (x *KeyStatus) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 var File_rollcall_v1_coordination_proto protoreflect.FileDescriptor
 
 const file_rollcall_v1_coordination_proto_rawDesc = "" +
@@ -1004,16 +1768,93 @@ const file_rollcall_v1_coordination_proto_rawDesc = "" +
 	"\x04stop\x18\x03 \x03(\v2\x15.rollcall.v1.KeyTokenR\x04stop\x12)\n" +
 	"\x04lost\x18\x04 \x03(\v2\x15.rollcall.v1.KeyTokenR\x04lost\x12\x18\n" +
 	"\aapplied\x18\x05 \x01(\x04R\aapplied\x12.\n" +
-	"\x05error\x18\x06 \x01(\v2\x18.rollcall.v1.ErrorDetailR\x05error*~\n" +
+	"\x05error\x18\x06 \x01(\v2\x18.rollcall.v1.ErrorDetailR\x05error\"\xcb\x02\n" +
+	"\rQueuesRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x18.rollcall.v1.ConsistencyR\vconsistency\x12!\n" +
+	"\fmin_revision\x18\x03 \x01(\x04R\vminRevision\x12\x14\n" +
+	"\x05after\x18\x04 \x01(\tR\x05after\x12\x19\n" +
+	"\bis_exact\x18\x05 \x01(\bR\aisExact\x12\x10\n" +
+	"\x03key\x18\x06 \x01(\tR\x03key\x12\x12\n" +
+	"\x04find\x18\a \x01(\tR\x04find\x12*\n" +
+	"\x11has_unserved_keys\x18\b \x01(\bR\x0fhasUnservedKeys\x12'\n" +
+	"\x0fcontender_limit\x18\t \x01(\rR\x0econtenderLimit\x12\x1b\n" +
+	"\tkey_limit\x18\n" +
+	" \x01(\rR\bkeyLimit\"\x96\x01\n" +
+	"\x0eQueuesResponse\x12*\n" +
+	"\x06queues\x18\x01 \x03(\v2\x12.rollcall.v1.QueueR\x06queues\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1d\n" +
+	"\n" +
+	"next_after\x18\x03 \x01(\tR\tnextAfter\x12\x1d\n" +
+	"\n" +
+	"is_partial\x18\x04 \x01(\bR\tisPartial\"\x9f\x03\n" +
+	"\x05Queue\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\rR\x05limit\x12!\n" +
+	"\fholder_count\x18\x04 \x01(\rR\vholderCount\x12!\n" +
+	"\fwaiter_count\x18\x05 \x01(\rR\vwaiterCount\x126\n" +
+	"\n" +
+	"contenders\x18\x06 \x03(\v2\x16.rollcall.v1.ContenderR\n" +
+	"contenders\x12!\n" +
+	"\fis_continued\x18\a \x01(\bR\visContinued\x12/\n" +
+	"\blast_run\x18\b \x01(\v2\x14.rollcall.v1.LastRunR\alastRun\x125\n" +
+	"\n" +
+	"key_counts\x18\t \x01(\v2\x16.rollcall.v1.KeyCountsR\tkeyCounts\x12*\n" +
+	"\x04keys\x18\n" +
+	" \x03(\v2\x16.rollcall.v1.KeyStatusR\x04keys\x12#\n" +
+	"\rmatching_keys\x18\v \x01(\rR\fmatchingKeys\"\xd2\x02\n" +
+	"\tContender\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1b\n" +
+	"\tis_shared\x18\x03 \x01(\bR\bisShared\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x18\n" +
+	"\asession\x18\x05 \x01(\x04R\asession\x12\x12\n" +
+	"\x04host\x18\x06 \x01(\tR\x04host\x12\x16\n" +
+	"\x06client\x18\a \x01(\tR\x06client\x12\x14\n" +
+	"\x05value\x18\b \x01(\tR\x05value\x12\x14\n" +
+	"\x05since\x18\t \x01(\x04R\x05since\x12\x1b\n" +
+	"\tkey_count\x18\n" +
+	" \x01(\rR\bkeyCount\x12\x1d\n" +
+	"\n" +
+	"stuck_keys\x18\v \x03(\tR\tstuckKeys\x12:\n" +
+	"\ffailing_keys\x18\f \x03(\v2\x17.rollcall.v1.KeyFailureR\vfailingKeys\"\x9b\x01\n" +
+	"\aLastRun\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x16\n" +
+	"\x06client\x18\x03 \x01(\tR\x06client\x12\x1d\n" +
+	"\n" +
+	"started_at\x18\x04 \x01(\x04R\tstartedAt\x12\x19\n" +
+	"\bended_at\x18\x05 \x01(\x04R\aendedAt\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"\xc3\x01\n" +
+	"\tKeyCounts\x12\x14\n" +
+	"\x05total\x18\x01 \x01(\rR\x05total\x12\x14\n" +
+	"\x05stuck\x18\x02 \x01(\rR\x05stuck\x12\x18\n" +
+	"\afailing\x18\x03 \x01(\rR\afailing\x12\x18\n" +
+	"\aunowned\x18\x04 \x01(\rR\aunowned\x12\x1a\n" +
+	"\bunserved\x18\x05 \x01(\rR\bunserved\x12\x14\n" +
+	"\x05since\x18\x06 \x01(\x04R\x05since\x12$\n" +
+	"\x0eis_lower_bound\x18\a \x01(\bR\fisLowerBound\"\xcf\x01\n" +
+	"\tKeyStatus\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x12\n" +
+	"\x04host\x18\x04 \x01(\tR\x04host\x12#\n" +
+	"\rfencing_token\x18\x05 \x01(\x04R\ffencingToken\x12\x14\n" +
+	"\x05since\x18\x06 \x01(\x04R\x05since\x12\x1f\n" +
+	"\vis_unserved\x18\a \x01(\bR\n" +
+	"isUnserved\x12\x14\n" +
+	"\x05error\x18\b \x01(\tR\x05error*~\n" +
 	"\bHoldKind\x12\x19\n" +
 	"\x15HOLD_KIND_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eHOLD_KIND_LOCK\x10\x01\x12\x17\n" +
 	"\x13HOLD_KIND_SEMAPHORE\x10\x02\x12\x16\n" +
 	"\x12HOLD_KIND_ELECTION\x10\x03\x12\x12\n" +
-	"\x0eHOLD_KIND_NODE\x10\x042\xa5\x01\n" +
+	"\x0eHOLD_KIND_NODE\x10\x042\xe8\x01\n" +
 	"\fCoordination\x12?\n" +
 	"\x04Hold\x12\x18.rollcall.v1.HoldRequest\x1a\x19.rollcall.v1.HoldResponse(\x010\x01\x12T\n" +
-	"\vParticipate\x12\x1f.rollcall.v1.ParticipateRequest\x1a .rollcall.v1.ParticipateResponse(\x010\x01B\"\n" +
+	"\vParticipate\x12\x1f.rollcall.v1.ParticipateRequest\x1a .rollcall.v1.ParticipateResponse(\x010\x01\x12A\n" +
+	"\x06Queues\x12\x1a.rollcall.v1.QueuesRequest\x1a\x1b.rollcall.v1.QueuesResponseB\"\n" +
 	"\vrollcall.v1B\x11CoordinationProtoP\x01b\x06proto3"
 
 var (
@@ -1029,7 +1870,7 @@ func file_rollcall_v1_coordination_proto_rawDescGZIP() []byte {
 }
 
 var file_rollcall_v1_coordination_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_rollcall_v1_coordination_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_rollcall_v1_coordination_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_rollcall_v1_coordination_proto_goTypes = []any{
 	(HoldKind)(0),               // 0: rollcall.v1.HoldKind
 	(*LeaseRequest)(nil),        // 1: rollcall.v1.LeaseRequest
@@ -1044,19 +1885,27 @@ var file_rollcall_v1_coordination_proto_goTypes = []any{
 	(*KeyFailures)(nil),         // 10: rollcall.v1.KeyFailures
 	(*KeyFailure)(nil),          // 11: rollcall.v1.KeyFailure
 	(*ShareResponse)(nil),       // 12: rollcall.v1.ShareResponse
-	(*Heartbeat)(nil),           // 13: rollcall.v1.Heartbeat
-	(*ErrorDetail)(nil),         // 14: rollcall.v1.ErrorDetail
+	(*QueuesRequest)(nil),       // 13: rollcall.v1.QueuesRequest
+	(*QueuesResponse)(nil),      // 14: rollcall.v1.QueuesResponse
+	(*Queue)(nil),               // 15: rollcall.v1.Queue
+	(*Contender)(nil),           // 16: rollcall.v1.Contender
+	(*LastRun)(nil),             // 17: rollcall.v1.LastRun
+	(*KeyCounts)(nil),           // 18: rollcall.v1.KeyCounts
+	(*KeyStatus)(nil),           // 19: rollcall.v1.KeyStatus
+	(*Heartbeat)(nil),           // 20: rollcall.v1.Heartbeat
+	(*ErrorDetail)(nil),         // 21: rollcall.v1.ErrorDetail
+	(Consistency)(0),            // 22: rollcall.v1.Consistency
 }
 var file_rollcall_v1_coordination_proto_depIdxs = []int32{
 	1,  // 0: rollcall.v1.HoldRequest.lease:type_name -> rollcall.v1.LeaseRequest
 	0,  // 1: rollcall.v1.HoldRequest.kind:type_name -> rollcall.v1.HoldKind
 	2,  // 2: rollcall.v1.HoldResponse.lease:type_name -> rollcall.v1.Lease
-	13, // 3: rollcall.v1.HoldResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
+	20, // 3: rollcall.v1.HoldResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
 	1,  // 4: rollcall.v1.ParticipateRequest.lease:type_name -> rollcall.v1.LeaseRequest
 	7,  // 5: rollcall.v1.ParticipateRequest.keys:type_name -> rollcall.v1.ShareRequest
 	2,  // 6: rollcall.v1.ParticipateResponse.lease:type_name -> rollcall.v1.Lease
 	12, // 7: rollcall.v1.ParticipateResponse.keys:type_name -> rollcall.v1.ShareResponse
-	13, // 8: rollcall.v1.ParticipateResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
+	20, // 8: rollcall.v1.ParticipateResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
 	8,  // 9: rollcall.v1.ShareRequest.offer:type_name -> rollcall.v1.KeyOffer
 	9,  // 10: rollcall.v1.ShareRequest.stopped:type_name -> rollcall.v1.KeyToken
 	10, // 11: rollcall.v1.ShareRequest.failing:type_name -> rollcall.v1.KeyFailures
@@ -1064,16 +1913,25 @@ var file_rollcall_v1_coordination_proto_depIdxs = []int32{
 	9,  // 13: rollcall.v1.ShareResponse.start:type_name -> rollcall.v1.KeyToken
 	9,  // 14: rollcall.v1.ShareResponse.stop:type_name -> rollcall.v1.KeyToken
 	9,  // 15: rollcall.v1.ShareResponse.lost:type_name -> rollcall.v1.KeyToken
-	14, // 16: rollcall.v1.ShareResponse.error:type_name -> rollcall.v1.ErrorDetail
-	3,  // 17: rollcall.v1.Coordination.Hold:input_type -> rollcall.v1.HoldRequest
-	5,  // 18: rollcall.v1.Coordination.Participate:input_type -> rollcall.v1.ParticipateRequest
-	4,  // 19: rollcall.v1.Coordination.Hold:output_type -> rollcall.v1.HoldResponse
-	6,  // 20: rollcall.v1.Coordination.Participate:output_type -> rollcall.v1.ParticipateResponse
-	19, // [19:21] is the sub-list for method output_type
-	17, // [17:19] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	21, // 16: rollcall.v1.ShareResponse.error:type_name -> rollcall.v1.ErrorDetail
+	22, // 17: rollcall.v1.QueuesRequest.consistency:type_name -> rollcall.v1.Consistency
+	15, // 18: rollcall.v1.QueuesResponse.queues:type_name -> rollcall.v1.Queue
+	16, // 19: rollcall.v1.Queue.contenders:type_name -> rollcall.v1.Contender
+	17, // 20: rollcall.v1.Queue.last_run:type_name -> rollcall.v1.LastRun
+	18, // 21: rollcall.v1.Queue.key_counts:type_name -> rollcall.v1.KeyCounts
+	19, // 22: rollcall.v1.Queue.keys:type_name -> rollcall.v1.KeyStatus
+	11, // 23: rollcall.v1.Contender.failing_keys:type_name -> rollcall.v1.KeyFailure
+	3,  // 24: rollcall.v1.Coordination.Hold:input_type -> rollcall.v1.HoldRequest
+	5,  // 25: rollcall.v1.Coordination.Participate:input_type -> rollcall.v1.ParticipateRequest
+	13, // 26: rollcall.v1.Coordination.Queues:input_type -> rollcall.v1.QueuesRequest
+	4,  // 27: rollcall.v1.Coordination.Hold:output_type -> rollcall.v1.HoldResponse
+	6,  // 28: rollcall.v1.Coordination.Participate:output_type -> rollcall.v1.ParticipateResponse
+	14, // 29: rollcall.v1.Coordination.Queues:output_type -> rollcall.v1.QueuesResponse
+	27, // [27:30] is the sub-list for method output_type
+	24, // [24:27] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_rollcall_v1_coordination_proto_init() }
@@ -1089,7 +1947,7 @@ func file_rollcall_v1_coordination_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rollcall_v1_coordination_proto_rawDesc), len(file_rollcall_v1_coordination_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Coordination_Hold_FullMethodName        = "/rollcall.v1.Coordination/Hold"
 	Coordination_Participate_FullMethodName = "/rollcall.v1.Coordination/Participate"
+	Coordination_Queues_FullMethodName      = "/rollcall.v1.Coordination/Queues"
 )
 
 // CoordinationClient is the client API for Coordination service.
@@ -37,6 +38,9 @@ type CoordinationClient interface {
 	Hold(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[HoldRequest, HoldResponse], error)
 	// Joins a group, and shares keys with its other participants.
 	Participate(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ParticipateRequest, ParticipateResponse], error)
+	// Lists locks, semaphores, elections and groups with their holders and waiters, also those of
+	// Consul's and ZooKeeper's clients. It omits those that the caller may not read.
+	Queues(ctx context.Context, in *QueuesRequest, opts ...grpc.CallOption) (*QueuesResponse, error)
 }
 
 type coordinationClient struct {
@@ -73,6 +77,16 @@ func (c *coordinationClient) Participate(ctx context.Context, opts ...grpc.CallO
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Coordination_ParticipateClient = grpc.BidiStreamingClient[ParticipateRequest, ParticipateResponse]
 
+func (c *coordinationClient) Queues(ctx context.Context, in *QueuesRequest, opts ...grpc.CallOption) (*QueuesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(QueuesResponse)
+	err := c.cc.Invoke(ctx, Coordination_Queues_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // CoordinationServer is the server API for Coordination service.
 // All implementations must embed UnimplementedCoordinationServer
 // for forward compatibility.
@@ -84,6 +98,9 @@ type CoordinationServer interface {
 	Hold(grpc.BidiStreamingServer[HoldRequest, HoldResponse]) error
 	// Joins a group, and shares keys with its other participants.
 	Participate(grpc.BidiStreamingServer[ParticipateRequest, ParticipateResponse]) error
+	// Lists locks, semaphores, elections and groups with their holders and waiters, also those of
+	// Consul's and ZooKeeper's clients. It omits those that the caller may not read.
+	Queues(context.Context, *QueuesRequest) (*QueuesResponse, error)
 	mustEmbedUnimplementedCoordinationServer()
 }
 
@@ -99,6 +116,9 @@ func (UnimplementedCoordinationServer) Hold(grpc.BidiStreamingServer[HoldRequest
 }
 func (UnimplementedCoordinationServer) Participate(grpc.BidiStreamingServer[ParticipateRequest, ParticipateResponse]) error {
 	return status.Error(codes.Unimplemented, "method Participate not implemented")
+}
+func (UnimplementedCoordinationServer) Queues(context.Context, *QueuesRequest) (*QueuesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Queues not implemented")
 }
 func (UnimplementedCoordinationServer) mustEmbedUnimplementedCoordinationServer() {}
 func (UnimplementedCoordinationServer) testEmbeddedByValue()                      {}
@@ -135,13 +155,36 @@ func _Coordination_Participate_Handler(srv interface{}, stream grpc.ServerStream
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Coordination_ParticipateServer = grpc.BidiStreamingServer[ParticipateRequest, ParticipateResponse]
 
+func _Coordination_Queues_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(QueuesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinationServer).Queues(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Coordination_Queues_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinationServer).Queues(ctx, req.(*QueuesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Coordination_ServiceDesc is the grpc.ServiceDesc for Coordination service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
 var Coordination_ServiceDesc = grpc.ServiceDesc{
 	ServiceName: "rollcall.v1.Coordination",
 	HandlerType: (*CoordinationServer)(nil),
-	Methods:     []grpc.MethodDesc{},
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Queues",
+			Handler:    _Coordination_Queues_Handler,
+		},
+	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Hold",

@@ -60,7 +60,7 @@ import type { VersionPolicy, VersionSummary } from '../../common/model/split.js'
 import { callEachMember } from '../cluster-status.js';
 import { getCommandDeps, wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
-import { type Exit, Failure } from '../errors.js';
+import { type Exit, Failure, UsageError } from '../errors.js';
 import {
   describeLostTokens,
   fetchAuditEntries,
@@ -85,6 +85,7 @@ import {
   explainPrimary,
   explainServicePrimary,
 } from '../explain-primary.js';
+import { explainLockIfAny, explainQueue, parseKey } from '../explain-queue.js';
 import { explainCopy, explainRegions } from '../explain-regions.js';
 import { describeSuspect } from '../explain-suspect-instances.js';
 import { explainUrlParts } from '../explain-url-parts.js';
@@ -105,34 +106,49 @@ import {
   type Output,
   parseInstanceName,
   parseName,
+  parsePath,
 } from '../option-parsers.js';
 import { printList, printObject, printText } from '../output.js';
 import { readServiceSnapshot, readSettings, type ServiceSnapshot } from '../service-settings.js';
 
 export function addWhy(program: Command): void {
   program
-    .child('why', 'explain whether an instance receives traffic, and how it left')
+    .child('why', 'explain whether an instance receives traffic, or who holds a lock or a key')
     .argument(
       '<service[/id]>',
-      'an instance, or a service to list its instances without traffic',
+      'an instance, a service to list its instances without traffic, or the path of a lock or group',
       parseTarget,
     )
+    .option('--group-key <key>', 'explain this key of the group', parseKey)
     .output()
-    .inspectAction((client, target: InstanceName | string, { output }: Flags) =>
-      typeof target === 'string'
-        ? explainService(client, target, output)
-        : explainInstance(client, target, output),
-    )
+    .inspectAction(explainTarget)
     .examples([
       ['web', 'which instances get no traffic or left, and why'],
       ['web/host1-8080', 'why it gets no traffic, and what to do'],
       ['web/host1-8080 -o json', 'with every recorded departure'],
       ["web/a -o json | jq -r '.departures[-1].reason'", 'for scripts'],
+      ['/locks/web/report', 'who holds the lock, who waits, and how its last run ended'],
+      ['/groups/orders --group-key shard-7', 'who owns the key, or why it does not run'],
     ]);
 }
 
-/** Parses SERVICE/ID as an instance, and a name without a slash as a service. */
+function explainTarget(
+  client: Client,
+  target: InstanceName | string,
+  flags: Flags & { readonly groupKey?: string },
+): Promise<void> {
+  if (typeof target === 'string' && target.startsWith('/'))
+    return explainQueue(client, target, flags);
+  if (flags.groupKey !== undefined)
+    throw new UsageError('--group-key needs the path of a group', 'write it as in /groups/orders');
+  return typeof target === 'string'
+    ? explainService(client, target, flags.output)
+    : explainInstance(client, target, flags.output);
+}
+
+/** Parses a path, SERVICE/ID as an instance, and a name without a slash as a service. */
 function parseTarget(text: string): InstanceName | string {
+  if (text.startsWith('/')) return parsePath(text);
   return text.includes('/') ? parseInstanceName(text) : parseName(text);
 }
 
@@ -153,6 +169,7 @@ async function explainService(client: Client, service: string, output: Output): 
   const isEmpty =
     instances.length + departures.length + agentLines.length + regionLines.length === 0;
   if (isEmpty && !(await client.admin.service(service)).exists) {
+    if (await explainLockIfAny(client, service, output)) return;
     // The cluster does not learn the service of an invalid container or service file.
     const { message, hint } = await serviceNotFoundError(client, service);
     const agentHint = "if an agent should register it, see `rollcall hosts` and the agent's log";
@@ -216,7 +233,10 @@ function describeServiceTraffic(service: string, all: readonly InstanceExplanati
 async function explainInstance(client: Client, name: InstanceName, output: Output): Promise<void> {
   if (getCopyRegion(name.id) !== undefined) return explainCopy(client, name, output);
   const details = await fetchInstanceDetails(client, name);
-  if (!isKnown(details)) throw await createUnknownInstanceError(client, details);
+  if (!isKnown(details)) {
+    if (await explainLockIfAny(client, `${name.service}/${name.id}`, output)) return;
+    throw await createUnknownInstanceError(client, details);
+  }
   const now = wallMs();
   if (isDataFormat(output)) return printObject(toWhyJson(details, now), output);
   const regionLines = await explainRegions(client, name.service);

@@ -27,6 +27,7 @@ import { checkObject, checkOptions } from '../core/validate-arguments.js';
 import type * as api from '../types.js';
 import type { AdminRpc } from './admin-rpc.js';
 import { createHostMethods } from './host-methods.js';
+import { createQueueMethods } from './queue-methods.js';
 import { createRegionMethods } from './region-methods.js';
 import { createReleaseMethods } from './release-methods.js';
 
@@ -46,6 +47,7 @@ export function createAdminApi(rpc: AdminRpc, namespace: string): api.Admin {
     ...createReleaseMethods(rpc),
     ...createOverrideMethods(rpc),
     ...createHostMethods(rpc),
+    ...createQueueMethods(rpc),
     ...createRegionMethods(rpc),
     ...createTrafficMethods(rpc),
     ...createPrimaryMethods(rpc),

@@ -15,6 +15,7 @@ import type { DrainPreview, Host } from '../../common/model/hosts.js';
 import type { RememberedSuspect } from '../../common/model/instance.js';
 import type { MemberAction } from '../../common/model/membership.js';
 import type { Override } from '../../common/model/node.js';
+import type { QueueFilter, QueueList } from '../../common/model/queues.js';
 import type { Regions } from '../../common/model/regions.js';
 import type { ReleaseView, RolloutChange, SplitChange } from '../../common/model/release.js';
 import type { AuditView, DepartureView } from '../../common/rpc/response-views.js';
@@ -212,6 +213,11 @@ export interface Admin {
   block(service: string, id: string, options?: OverrideOptions): Promise<RevisionNumber>;
   /** Removes an override that was set by `drain` or `block`. */
   undrain(service: string, id: string, options?: CallOptions & AuditInfo): Promise<RevisionNumber>;
+  /**
+   * Lists the locks, semaphores, elections and groups that the client may read, with their holders
+   * and waiters. Rejects with DENIED if it may read nothing in the subtree.
+   */
+  queues(options?: CallOptions & QueueFilter): Promise<QueueList>;
   /** Lists hosts with the instances that the client may read, sorted by name. */
   hosts(options?: HostsOptions): Promise<readonly Host[]>;
   /**

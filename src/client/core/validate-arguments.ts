@@ -14,6 +14,7 @@ import {
 import { invalidArgument } from '../../common/model/errors.js';
 import { INSTANCE_STATES, REGISTRATION_FIELD_SCHEMA } from '../../common/model/instance.js';
 import { validateName } from '../../common/model/path.js';
+import type { QueueFilter } from '../../common/model/queues.js';
 import { validateString } from '../../common/rpc/protobuf-schema.js';
 import { codec } from '../../common/rpc/service-definitions.js';
 import type { PruneResumedOptions } from '../api/internal.js';
@@ -352,6 +353,16 @@ const OPTIONS_BY_CALL = {
     recordsOnly: true,
     refusedService: true,
   } satisfies OptionSchemaFor<api.HostsOptions>,
+  queues: {
+    ...CALL_OPTIONS,
+    path: true,
+    isExact: true,
+    key: true,
+    find: true,
+    hasUnservedKeys: true,
+    contenderLimit: true,
+    keyLimit: true,
+  } satisfies OptionSchemaFor<api.CallOptions & QueueFilter>,
   'admin write': { ...CALL_OPTIONS, ...AUDIT_OPTIONS },
   'access write': RULE_OPTIONS,
   setRoles: { ...RULE_OPTIONS, expectedRoles: true } satisfies OptionSchemaFor<api.SetRolesOptions>,

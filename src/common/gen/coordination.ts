@@ -12,6 +12,11 @@ export type Coordination = {
   readonly Hold: Method<HoldRequest, HoldResponse>;
   /** Joins a group, and shares keys with its other participants. */
   readonly Participate: Method<ParticipateRequest, ParticipateResponse>;
+  /**
+   * Lists locks, semaphores, elections and groups with their holders and waiters, also those of
+   * Consul's and ZooKeeper's clients. It omits those that the caller may not read.
+   */
+  readonly Queues: Method<QueuesRequest, QueuesResponse>;
 };
 
 export interface LeaseRequest {
@@ -182,4 +187,137 @@ export interface ShareResponse {
    * a response without an error when it succeeds.
    */
   readonly error: ErrorDetail | undefined;
+}
+
+export interface QueuesRequest {
+  /** The subtree to search. Default: the whole tree. */
+  readonly path: string;
+  readonly consistency: number;
+  readonly minRevision: number;
+  /** Pagination cursor: the `next_after` of the previous response. */
+  readonly after: string;
+  /** If true, selects only the queue at `path` itself. */
+  readonly isExact: boolean;
+  /** If set, selects the groups that have this key, and only this key of each. */
+  readonly key: string;
+  /**
+   * If set, selects the queues with this text, in any case, in their path, in a contender's host,
+   * client or value, or in a key. Of a group's keys, it selects those that have the text.
+   */
+  readonly find: string;
+  /** If true, selects only the groups with a key that has had no running owner for a minute. */
+  readonly hasUnservedKeys: boolean;
+  /** The most contenders to return for each queue. Default (0): all. */
+  readonly contenderLimit: number;
+  /** The most keys to return for each group, up to 20000 and 2 MiB. Default: 0. */
+  readonly keyLimit: number;
+}
+
+export interface QueuesResponse {
+  /**
+   * Sorted by path. The last queue of a page may be the first of the next. A page may be empty
+   * although others follow.
+   */
+  readonly queues: readonly Queue[];
+  readonly revision: number;
+  /** Cursor for the next page, or empty on the last page. */
+  readonly nextAfter: string;
+  /** True if the caller's roles let it read only a part of the subtree. */
+  readonly isPartial: boolean;
+}
+
+/** A lock, a semaphore, an election or a group. Times are Unix milliseconds by the leader's clock. */
+export interface Queue {
+  readonly path: string;
+  /** "lock", "semaphore", "election" or "group". */
+  readonly kind: string;
+  /** The number of permits of a semaphore, or 0 if its nodes do not declare one. */
+  readonly limit: number;
+  /** The number of holders, leaders or participants. */
+  readonly holderCount: number;
+  readonly waiterCount: number;
+  /** The holders, and then the waiters, each in the order of joining. */
+  readonly contenders: readonly Contender[];
+  /** True if `contenders` follow those of the previous page. Otherwise they replace them. */
+  readonly isContinued: boolean;
+  /** Set for the lock of a periodic job. */
+  readonly lastRun: LastRun | undefined;
+  /** Set for a group, unless an ACL hides its keys. */
+  readonly keyCounts: KeyCounts | undefined;
+  /** The requested keys. An exact match comes first, and then those without a running owner. */
+  readonly keys: readonly KeyStatus[];
+  /** The number of keys that match the request, whether or not `keys` has them all. */
+  readonly matchingKeys: number;
+}
+
+/** A client's place in a queue. */
+export interface Contender {
+  /** The path of its node. */
+  readonly node: string;
+  /**
+   * "holding", "leading", "waiting" or "joined". Or "delayed" if a Consul session has ended, and
+   * its lock-delay still blocks the lock.
+   */
+  readonly state: string;
+  /** True for a reader of a read-write lock. */
+  readonly isShared: boolean;
+  /** The number of permits that it has declared for a semaphore, otherwise 0. */
+  readonly limit: number;
+  readonly session: number;
+  readonly host: string;
+  /** The label of its client. Without the permission `operate /`, it is known only from the node. */
+  readonly client: string;
+  /** The first 1024 bytes of its value. Rollcall's own locks and permits have none. */
+  readonly value: string;
+  /** When it joined the queue. For a Consul key, when that was last written. */
+  readonly since: number;
+  /** The number of keys that a participant owns. */
+  readonly keyCount: number;
+  /** The participant's first 100 keys that have not stopped 10 s after they had to. */
+  readonly stuckKeys: readonly string[];
+  /** The participant's first 100 keys whose work keeps failing. */
+  readonly failingKeys: readonly KeyFailure[];
+}
+
+export interface LastRun {
+  /** "running", "succeeded", "failed", or "interrupted" by a crash, a shutdown or a lost lock. */
+  readonly state: string;
+  readonly host: string;
+  readonly client: string;
+  readonly startedAt: number;
+  /** 0 while the job runs, and if it could not record its end. */
+  readonly endedAt: number;
+  /** The code or name of the error of a failed run. */
+  readonly error: string;
+}
+
+export interface KeyCounts {
+  readonly total: number;
+  readonly stuck: number;
+  readonly failing: number;
+  readonly unowned: number;
+  /** The stuck, failing and unowned keys that have had no running owner for a minute. */
+  readonly unserved: number;
+  /** The earliest `since` of a stuck, failing or unowned key, or 0 if there is none. */
+  readonly since: number;
+  /** True if a participant may have more stuck or failing keys than are recorded for it. */
+  readonly isLowerBound: boolean;
+}
+
+export interface KeyStatus {
+  readonly key: string;
+  /** "owned", or else "stuck", "failing" or "unowned", in which it has no running owner. */
+  readonly state: string;
+  /** The ID of the participant that owns it, which is the name of that participant's node. */
+  readonly owner: string;
+  /** The host of that participant. */
+  readonly host: string;
+  /** 0 if the key has no owner. */
+  readonly fencingToken: number;
+  /** When an owned key got its owner. Any other has had no running owner since then at least. */
+  readonly since: number;
+  /** True if it has had no running owner for a minute. */
+  readonly isUnserved: boolean;
+  /** The last error of a failing key. */
+  readonly error: string;
 }

@@ -52,6 +52,7 @@ export interface Messages {
   CloseSessionRequest: sessions.CloseSessionRequest;
   ClusterEvent: cluster.ClusterEvent;
   CommonAttribute: cluster.CommonAttribute;
+  Contender: coordination.Contender;
   CreateNamespaceRequest: cluster.CreateNamespaceRequest;
   CreateNamespaceResponse: cluster.CreateNamespaceResponse;
   CreateRequest: tree.CreateRequest;
@@ -121,13 +122,16 @@ export interface Messages {
   InstanceSnapshot: catalog.InstanceSnapshot;
   InstancesRequest: catalog.InstancesRequest;
   InstancesResponse: catalog.InstancesResponse;
+  KeyCounts: coordination.KeyCounts;
   KeyFailure: coordination.KeyFailure;
   KeyFailures: coordination.KeyFailures;
   KeyOffer: coordination.KeyOffer;
+  KeyStatus: coordination.KeyStatus;
   KeyToken: coordination.KeyToken;
   LargeNode: cluster.LargeNode;
   LargestNodesRequest: cluster.LargestNodesRequest;
   LargestNodesResponse: cluster.LargestNodesResponse;
+  LastRun: coordination.LastRun;
   LeaderEvent: cluster.LeaderEvent;
   Lease: coordination.Lease;
   LeaseRequest: coordination.LeaseRequest;
@@ -173,6 +177,9 @@ export interface Messages {
   ProtocolData: tree.ProtocolData;
   PurgeHistoryRequest: tree.PurgeHistoryRequest;
   PurgeHistoryResponse: tree.PurgeHistoryResponse;
+  Queue: coordination.Queue;
+  QueuesRequest: coordination.QueuesRequest;
+  QueuesResponse: coordination.QueuesResponse;
   Quota: tree.Quota;
   QuotasRequest: tree.QuotasRequest;
   QuotasResponse: tree.QuotasResponse;

@@ -12,6 +12,7 @@
 import type { TreeNode } from './node.js';
 import { lastPathSegment } from './path.js';
 
+/** The recipe that a queue serves. */
 export type QueueKind = 'lock' | 'semaphore' | 'election' | 'group';
 
 /** The declaration in a node's name. */

@@ -9,6 +9,7 @@ import type { RollcallError } from '../../common/model/errors.js';
 import { internalServices, services } from '../../common/rpc/service-definitions.js';
 import { CATALOG_OPERATIONS } from '../api/catalog-operations.js';
 import { authorize } from '../api/member-operations.js';
+import { QUEUE_OPERATIONS } from '../api/queue-operations.js';
 import { ACCESS_OPERATIONS } from '../api/rbac-operations.js';
 import { changeRollout, setSplit } from '../api/release/release-operations.js';
 import { SESSION_OPERATIONS } from '../api/session-operations.js';
@@ -94,6 +95,7 @@ export function createServiceBindings(context: GrpcContext): readonly ServiceBin
     bindService('Tree', tree),
     bindService('Sessions', sessions),
     bindService('Coordination', {
+      ...unaryHandlers(context, 'Coordination', QUEUE_OPERATIONS),
       Hold: toStreamHandler(hold),
       Participate: toStreamHandler(participate),
     }),

@@ -31,6 +31,7 @@ import type {
   QuotaUsage,
   TreeNode,
 } from '../../common/model/node.js';
+import type { QueuePage, QueuesRequest } from '../../common/model/queues.js';
 import type { Regions } from '../../common/model/regions.js';
 import type { ServiceNode } from '../../common/model/release.js';
 import type { RolloutSummary } from '../../common/model/rollout.js';
@@ -133,6 +134,8 @@ export type Query =
   | { readonly type: 'keys'; readonly query: NodeQuery }
   /** Without a filter, the result has only the index. */
   | { readonly type: 'lockSessions'; readonly filter: LockSessionFilter | undefined }
+  /** A page of locks, semaphores, elections and groups. */
+  | (QueuesRequest & { readonly type: 'queues' })
   /** A dry run of acquiring a key. `time` is in milliseconds since the Unix epoch. */
   | (PathQuery<'previewLock'> & { readonly uuid: string; readonly time: number })
   /** All access rules. */
@@ -273,6 +276,7 @@ export type QueryResult =
       readonly sessions: readonly LockSession[];
       readonly index: number;
     }
+  | (QueuePage & { readonly type: 'queues' })
   | { readonly type: 'lockPreview'; readonly refusal: LockRefusal | undefined }
   | { readonly type: 'rules'; readonly rules: readonly NamedRule[] }
   | { readonly type: 'registration'; readonly preview: RejectedOutcome | RegistrationPreview }

@@ -53,6 +53,7 @@ import {
 } from './node-row-allocator.js';
 import { type NodeRecord, NodeTable } from './node-table.js';
 import { PrimaryTable } from './primary-records.js';
+import { QueueIndex } from './queues/queue-index.js';
 import { QuotaTable } from './quotas.js';
 import { RbacPolicy } from './rbac/policy.js';
 import { RegionTables } from './regions/tables.js';
@@ -132,7 +133,10 @@ export class TreeState {
   readonly tagHistory = new TagHistoryTable(this.tracker, this.nodes);
   readonly epochStart = new SingleRowTable<EpochStartRow>(this.tracker, 'Repoch');
   readonly lockSessions = new LockSessionTable(this.tracker);
-  readonly keys = new KeyTable(this.tracker, this.lockSessions);
+  readonly queues: QueueIndex = new QueueIndex(this);
+  readonly keys: KeyTable = new KeyTable(this.tracker, this.lockSessions, (row, delta) =>
+    this.queues.addKey(row, delta),
+  );
   readonly locks: LockReader = new LockReader(this);
   readonly regions: RegionTables = new RegionTables(this);
   /** All tables except nodes and sessions, keyed by the `table` tag of their rows. */
@@ -237,6 +241,7 @@ export class TreeState {
     this.nodes.link(node);
     this.access.retain(node.access);
     this.addToOwner(node);
+    this.queues.addNode(node, 1);
     this.dataBytes += node.path.length + node.dataLength;
     if (isReapableKind(node)) this.reapCandidates.add(node);
     if (this.quotas.size > 0) this.quotas.charge(node, 1, node.dataLength);
@@ -247,6 +252,7 @@ export class TreeState {
     this.access.markUsed(node.access, this.revision);
     this.access.release(node.access, this.history.compactRevision);
     this.removeFromOwner(node);
+    this.queues.addNode(node, -1);
     this.dataBytes -= node.path.length + node.dataLength;
     if (isReapableKind(node)) this.reapCandidates.delete(node);
     if (this.quotas.size > 0) this.quotas.charge(node, -1, -node.dataLength);

@@ -1,9 +1,10 @@
-/** Tests `rollcall holders` on the nodes that the SDK's recipes create. */
+/** Tests what `holders`, `why` and `status` say about the nodes that the SDK's recipes create. */
 import { once } from 'node:events';
 import { hostname } from 'node:os';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type { Client, OwnedKey } from '../../../src/client/index.js';
 import { services } from '../../../src/common/rpc/service-definitions.js';
+import { errorWith } from '../../support/assertions/errors.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness, openDuplexStream } from '../../support/protocols/grpc/harness.js';
@@ -101,10 +102,14 @@ test('`holders` takes the name of a lock, and lists a node of overlapping paths 
   expect(session!.paths).toContain(rows[0]!.node);
 });
 
-test("with a service's token, `holders` shows its own paths, and says how to name them", async () => {
-  await expect(run(tokens.web, 'holders')).rejects.toMatchObject({
-    hint: expect.stringContaining('rollcall holders /locks/web'),
-  });
+test("with a service's token, `holders` shows its own paths, and no others", async () => {
+  await using _held = await admin.lock('/locks/payroll').acquire();
+  const text = await run(tokens.web, 'holders');
+  expect(text).toMatch(/\/locks\/web\/report.*only the paths that you may read are listed/s);
+  expect(text).not.toContain('payroll');
+  for (const line of ['holders payroll', 'why /locks/payroll'])
+    await expect(run(tokens.web, line)).rejects.toEqual(errorWith('DENIED'));
+  await expect(run(tokens.web, 'why payroll')).rejects.toThrow(/service/);
   expect(await readRows(tokens.web, 'web/report /groups/web')).toMatchObject([
     { kind: 'group', host: null, value: 'shards-0', keys: 1 },
     { kind: 'group', host: null, value: 'shards-1', keys: 0 },
@@ -112,6 +117,43 @@ test("with a service's token, `holders` shows its own paths, and says how to nam
     { kind: 'lock', host: 'host-b' },
     { kind: 'lock', host: hostname() },
   ]);
+});
+
+/** Hides the times, and this process. */
+const redact = (text: string) =>
+  text
+    .replace(/\S+ pid \d{3,} on [^\s,]+/g, 'DEFAULT')
+    .replace(/\b\d[\dms]*s\b( ago \([^)]+\))?/g, 'AGE')
+    .replace(/0x\w+|(?<=token is )\d+/g, 'N');
+
+test('`holders --group-key` and `why` name the owner of a key', async () => {
+  const key = 'lock-seq-0000000001';
+  expect(await readRows(tokens.operator, `--group-key ${key}`)).toMatchObject([
+    { path: '/groups/web/workers', key, state: 'owned', host: 'host-a', value: 'shards-0' },
+  ]);
+  for (const target of [`/groups/web --group-key ${key}`, `/groups/web/workers/keys/${key}`])
+    expect(redact(await run(tokens.operator, `why ${target}`))).toBe(
+      `In /groups/web/workers, the key ${key} is owned by job pid 1 on host-a, which got it AGE.\nIts fencing token is N.\n`,
+    );
+  for (const command of ['holders', 'why'])
+    await expect(run(tokens.operator, `${command} /groups --group-key absent`)).rejects.toThrow(
+      'no group in /groups has the key absent',
+    );
+});
+
+test('`why` explains a lock by its path or its name', async () => {
+  const text = redact(await run(tokens.operator, 'why /locks/web/report'));
+  expect(text).toMatchInlineSnapshot(`
+    "The lock /locks/web/report has 1 holder:
+      job pid 1 on host-a, which joined the queue AGE
+    2 clients wait, in this order:
+      job pid 2 on host-b, which joined the queue AGE
+      DEFAULT, which joined the queue AGE
+    If the holder hangs, stop its process. \`rollcall sessions remove N --reason REASON\` also takes all that it holds, but it may then run beside the next one.
+    "
+  `);
+  expect(redact(await run(tokens.operator, 'why web/report'))).toBe(text);
+  await expect(run(tokens.operator, 'why /locks/web/free')).rejects.toThrow('no client holds');
 });
 
 test('`holders` names the keys that do not stop, and those that fail', async () => {
@@ -144,4 +186,35 @@ test('`holders` names the keys that do not stop, and those that fail', async () 
   expect(await run(tokens.operator, 'holders /stuck')).toMatch(
     /STUCK +FAILING.*\n.* \w, \w, \w and 1 more +poison: a bad record/,
   );
+});
+
+test('when the last worker has crashed, `status`, `why` and the metric report its keys', async () => {
+  const own = await Harness.start();
+  onTestFinished(() => own.stop());
+  const runOwn = (line: string) => runInProcess(own.address, line);
+  const readMetric = async () =>
+    (await own.member.metrics.registry.metrics()).match(/^rollcall_group_unserved_keys.*/gm);
+  const lease = { secret: Buffer.alloc(16), renewal: 1, timeoutMs: 2_000 };
+  const first = { path: '/groups/a', lease, keys: { offer: { keys: ['x', 'y'] } } };
+  const stream = openDuplexStream(own.client, services.Coordination.Participate, first);
+  await stream.next((response) => response.keys?.start.length === 2);
+  stream.cancel();
+  await own.advanceUntil(async () => (await runOwn('why /groups/a')).includes('0 participants'));
+  expect(await runOwn('status')).not.toContain('groups');
+  await own.time.advance(65_000);
+  // The leader removes the group's other containers.
+  await own.advanceUntil(async () => !(await runOwn('tree list /groups/a')).includes('keys'));
+  expect(await runOwn('status')).toContain(
+    'groups      /groups/a: 2 of 2 keys have had no running owner for over a minute',
+  );
+  expect(await readMetric()).toEqual(['rollcall_group_unserved_keys{group="/groups/a"} 2']);
+  expect(redact(await runOwn('why /groups/a'))).toMatchInlineSnapshot(`
+    "The group /groups/a has 0 participants and 2 keys: 2 without an owner.
+      x has no owner, and has not been running for AGE
+      y has no owner, and has not been running for AGE
+    No worker is left. Start one or, if the group is no longer needed, run \`rollcall tree remove /groups/a --recursive\`.
+    "
+  `);
+  await runOwn('tree remove /groups/a --recursive');
+  expect(await readMetric()).toBeNull();
 });

@@ -1,7 +1,6 @@
 /** Tests `Lock.runOncePer`, and how `rollcall holders` shows its runs. */
 import { once } from 'node:events';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { listLastRuns } from '../../../src/cli/last-runs.js';
 import type { Client, RunOncePerOptions } from '../../../src/client/index.js';
 import { errorWith } from '../../support/assertions/errors.js';
 import { waitForWaiterCount } from '../../support/client/recipes-setup.js';
@@ -22,12 +21,12 @@ const runJob = (path: string, options?: RunOncePerOptions) =>
   client.lock(path).runOncePer(HOUR, async () => 'value', options);
 
 async function readLastRun(path: string) {
-  return listLastRuns((await client.list(path, { withData: true })).nodes)[0]!;
+  return (await client.admin.queues({ path })).queues[0]!.lastRun;
 }
 
 /** Moves the record into the past, as if that much time had passed. */
 async function age(path: string, ms: number): Promise<void> {
-  const { node } = await readLastRun(path);
+  const node = (await client.get(`${path}/_last-run`))!;
   const record = JSON.parse(String(node.data));
   record.scheduledAt -= ms;
   record.requestedAt -= ms;
@@ -64,7 +63,7 @@ test('of many callers in a period, one runs the job, and one node records it', a
     await age('/many', HOUR);
   }
   await waitForWaiterCount(client, '/many', 1);
-  expect(await readLastRun('/many')).toMatchObject({ state: 'succeeded', error: undefined });
+  expect(await readLastRun('/many')).toMatchObject({ state: 'succeeded', error: '' });
 });
 
 test('a caller of the same period does not wait for a running job', async () => {

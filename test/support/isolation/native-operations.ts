@@ -91,6 +91,7 @@ const MESSAGE_FIELDS: Readonly<Record<string, (target: Target) => object>> = {
   TransactRequest: ({ path }) => ({ operations: [{ set: { path } }] }),
   ActiveRequestsRequest: ({ service, id }) => ({ instances: [{ service, id }] }),
   PreviewDrainRequest: () => ({ service: '', ids: [] }),
+  QueuesRequest: () => ({ path: '/', key: '', find: '', keyLimit: 9 }),
   EventsRequest: ({ id }) => ({ instance: '', find: id }),
   ExplainRequest: () => ({ identities: ['token:victim'], verb: 'read' }),
   RemoveRuleRequest: () => RULE,

@@ -81,6 +81,7 @@ export const SAMPLE_SCRAPE: ScrapeSnapshot = {
   subscribers: { current: 20, behind: 2, stale: 1, behindMs: 1_500 },
   failureTolerance: 1,
   agentProblems: { down: 1 },
+  unservedKeys: new Map([['/groups/orders', 3]]),
   expiringTokens: 2,
   storage: { usedBytes: 4096, limitBytes: 8192, capacityBytes: 8192, isConfigured: false },
   membersMissing: 0,

@@ -42,6 +42,7 @@ import {
 import { wallMs } from '../../command-deps.js';
 import type { Command } from '../../command-helpers.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
+import { describeUnservedGroups } from '../../explain-queue.js';
 import { toMemberJson, toRegionsJson, toServiceSummaryJson } from '../../json-output.js';
 import { isDataFormat, type Output } from '../../option-parsers.js';
 import {
@@ -136,6 +137,7 @@ export function toStatusJson(
     superseded,
     pinned,
     cutOffReaders,
+    unservedGroups,
   }: ServicesStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
@@ -158,6 +160,7 @@ export function toStatusJson(
     rollouts: rollouts ?? null,
     versions: versions ?? null,
     cutOffReaders: cutOffReaders ?? null,
+    unservedGroups: unservedGroups ?? null,
     regions: regions ? toRegionsJson(regions) : null,
   };
 }
@@ -173,6 +176,7 @@ function printStatus(
     superseded,
     pinned,
     cutOffReaders = [],
+    unservedGroups = [],
   }: ServicesStatus,
   isWide: boolean,
 ): void {
@@ -180,6 +184,8 @@ function printStatus(
   printLine(`failures    ${describeFailures(reference, members)}`);
   for (const [i, line] of describeUnhealthy(unhealthy).entries())
     printLine(`${i === 0 ? 'unhealthy' : '         '}   ${paint('red', line)}`);
+  for (const [i, line] of describeUnservedGroups(unservedGroups).entries())
+    printLine(`${i === 0 ? 'groups' : '      '}      ${paint('red', printable(line))}`);
   for (const [i, line] of describeClaims({ superseded, pinned }).entries())
     printLine(`${i === 0 ? 'primaries' : '         '}   ${paint('yellow', line)}`);
   for (const [i, line] of describeRegisteredIntoDrain(registeredIntoDrain).entries())

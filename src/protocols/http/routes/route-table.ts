@@ -8,6 +8,7 @@ import { type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js
 import { CATALOG_OPERATIONS } from '../../api/catalog-operations.js';
 import { CLUSTER_OPERATIONS } from '../../api/cluster-operations.js';
 import { MEMBER_OPERATIONS } from '../../api/member-operations.js';
+import { QUEUE_OPERATIONS } from '../../api/queue-operations.js';
 import { changeRollout, setSplit } from '../../api/release/release-operations.js';
 import { SESSION_OPERATIONS } from '../../api/session-operations.js';
 import { INSTANCE_ROUTES, PROMETHEUS_ROUTES } from './discovery-routes.js';
@@ -333,6 +334,14 @@ const OPERATOR_ROUTES: readonly Route[] = [
     parameters: { after: stringParam('`nextAfter` from the previous page') },
     isPrivate: true,
     handle: listLocks,
+  },
+  {
+    ...operationRoute('GET /queues', 'locks, semaphores, elections and groups, with who holds', {
+      rpc: 'Queues',
+      query: ['path', 'key', 'find', 'hasUnservedKeys', 'contenderLimit', 'keyLimit', 'after'],
+      operation: QUEUE_OPERATIONS.Queues,
+    }),
+    isPrivate: true,
   },
   operationRoute('GET /sessions', 'client sessions, oldest first', {
     rpc: 'ListSessions',

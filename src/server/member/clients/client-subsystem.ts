@@ -15,6 +15,7 @@ import { ActiveRequestStore } from '../call-stats/active-requests.js';
 import { CallStatsStore } from '../call-stats/call-stats.js';
 import { ClusterCallCounts } from '../call-stats/cluster-call-counts.js';
 import type { InstanceCounts } from '../indexes/instance-counts.js';
+import type { KeyOutages } from '../indexes/key-outages.js';
 import type { OmittedInstances } from '../indexes/omitted-instances.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { AttachOptions, MemberView, Request, Sink } from '../member-api.js';
@@ -50,6 +51,7 @@ interface ClientsDeps {
   readonly counts: InstanceCounts;
   readonly routing: RoutingIndex;
   readonly omitted: OmittedInstances;
+  readonly keyOutages: KeyOutages;
   readonly writeAdmission: RequestAdmissionDeps['writeAdmission'] &
     ConnectionTickerDeps['writeAdmission'];
   readonly leaderDuties: SessionTrackerDeps['leaderDuties'];

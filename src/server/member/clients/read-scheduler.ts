@@ -16,6 +16,7 @@ import { CLIENT_WORK_SLICE_MS_MAX } from '../../../common/model/limits.js';
 import { qualifyPath } from '../../../common/model/namespace.js';
 import type { State } from '../../state/state-machine.js';
 import type { InstanceCounts } from '../indexes/instance-counts.js';
+import type { KeyOutages } from '../indexes/key-outages.js';
 import type { OmittedInstances } from '../indexes/omitted-instances.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { Delivery, Failure, ReadRequest, WatchStart } from '../member-api.js';
@@ -36,6 +37,7 @@ interface ReadSchedulerDeps {
   readonly counts: InstanceCounts;
   readonly routing: RoutingIndex;
   readonly omitted: OmittedInstances;
+  readonly keyOutages: KeyOutages;
   readonly healthOf: HealthReader;
   readonly penalties: Pick<PenaltyTable, 'getCause'>;
   readonly versions: VersionReader;
@@ -344,6 +346,7 @@ export class ReadScheduler {
           hidesSuspects,
           omitted: hidesSuspects ? this.#deps.omitted : undefined,
           authorizer,
+          keyOutages: this.#deps.keyOutages,
           counts,
           routing,
           healthOf,

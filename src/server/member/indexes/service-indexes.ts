@@ -5,6 +5,7 @@ import type { Clock } from '../../../common/lib/environment.js';
 import type { State } from '../../state/state-machine.js';
 import { RecentEvents } from '../events/recent-events.js';
 import { InstanceCounts } from './instance-counts.js';
+import { KeyOutages } from './key-outages.js';
 import { OmittedInstances } from './omitted-instances.js';
 import { RoutingIndex } from './routing-index.js';
 import { ServiceHistories } from './service-history.js';
@@ -31,6 +32,7 @@ export function createServiceIndexes(
     routing: new RoutingIndex(state, routingBytesMax),
     versions: new VersionTracker(state, clock),
     histories,
+    keyOutages: new KeyOutages(state, time),
     recentEvents: new RecentEvents(state, clock.wallMs()),
   };
   const all: readonly ServiceIndex[] = Object.values(byName);

@@ -352,6 +352,8 @@ export class SessionExpiryWheel {
 }
 
 interface ReaperDeps {
+  /** Returns true for an empty container that is to stay for now. */
+  readonly isRetained?: (path: string) => boolean;
   readonly state: {
     readonly tree: Pick<Tree, 'reapables' | 'expiringOverrides' | 'expiringHosts'>;
   };
@@ -465,6 +467,7 @@ export class Reaper {
     const deadline = this.#clock.getDeadline(timer.idleSince, idleMs);
     if (timer.isProposed || deadline > this.#clock.now) return true;
     if (node.service !== undefined && this.#deps.hasFailedCalls?.(node.service)) return true;
+    if (node.kind === 'container' && this.#deps.isRetained?.(node.path)) return true;
     timer.isProposed = true;
     const { path, createRevision, modifyRevision, createCount } = node;
     return this.#propose({ kind: 'reap', path, createRevision, modifyRevision, createCount });

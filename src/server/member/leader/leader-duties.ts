@@ -27,6 +27,7 @@ import type { SessionInfo } from '../../../common/model/session.js';
 import type { Raft } from '../../raft/raft.js';
 import type { State } from '../../state/state-machine.js';
 import type { ReadIndexRounds } from '../clients/read-scheduler.js';
+import type { KeyOutages } from '../indexes/key-outages.js';
 import { EXPIRED_NODES_PER_TICK_MAX, EXPIRIES_PER_TICK_MAX } from '../limits.js';
 import type { LeaderTask, ProposalStats } from '../member-api.js';
 import type { PeerOutbox, Peers } from '../peers.js';
@@ -67,6 +68,7 @@ interface LeaderDutiesDeps {
   readonly outgoing: Pick<PeerOutbox, 'send'>;
   /** Returns whether callers have recently failed to call a service, given its full name. */
   readonly hasFailedCalls: (service: string) => boolean;
+  readonly keyOutages?: Pick<KeyOutages, 'isAbandonedList'>;
 }
 
 /** A session expiry that waits for its quorum round. */
@@ -344,7 +346,7 @@ export class LeaderDuties {
 
   /** Recreates all timers, discarding those of an earlier term. */
   #resetTimers(): void {
-    const { state, log, clock, hasFailedCalls } = this.#deps;
+    const { state, log, clock, hasFailedCalls, keyOutages } = this.#deps;
     const { sessionTickMs: tickMs, containerIdleMs } = this.#tuning;
     const propose = (body: LeaderCommand): void => this.propose(body);
     const reap = (body: LeaderCommand): void => {
@@ -352,7 +354,8 @@ export class LeaderDuties {
       this.propose(body);
     };
     const stampMs = (): number => log.stampMs();
-    const reaperDeps = { state, stampMs, hasFailedCalls, propose: reap };
+    const isRetained = (path: string) => keyOutages?.isAbandonedList(path, stampMs()) === true;
+    const reaperDeps = { state, stampMs, hasFailedCalls, isRetained, propose: reap };
     this.#sessionTimers = new SessionExpiryWheel(this.#tuning.sessionTickMs);
     const checkDeps = {
       getChecks: (path: string) => state.tree.extensions.timedChecksAt(path),

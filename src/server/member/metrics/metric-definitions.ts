@@ -6,6 +6,8 @@
  */
 
 import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../../common/model/limits.js';
+import { extractNamespaceRoot } from '../../../common/model/namespace.js';
+import { ROOT } from '../../../common/model/path.js';
 import { getLinkState } from '../../../common/model/regions.js';
 import { compareRollouts } from '../../../common/model/rollout.js';
 import { compareHealth } from '../../../common/model/service-health.js';
@@ -222,6 +224,11 @@ const LABELLED: MetricTable = {
     values: ({ agentProblems }) =>
       Object.entries(agentProblems).map(([reason, value]) => ({ value, labels: { reason } })),
   },
+  group_unserved_keys: {
+    type: 'gauge',
+    help: 'Keys that have been stuck, failing or without an owner for a minute, for each group that has any.',
+    values: ({ unservedKeys }) => unservedKeySamples(unservedKeys),
+  },
   rollout: {
     type: 'gauge',
     help: 'Always 1. One series for each rollout in progress, with its phase: running, waiting, paused or held.',
@@ -412,6 +419,17 @@ function splitSamples(splits: ScrapeSnapshot['splits'], field: 'weight' | 'share
     .toSorted((a, b) => Number(isAboveWeight(b)) - Number(isAboveWeight(a)))
     .slice(0, SPLITS_MAX)
     .map((it) => ({ value: it[field], labels: { service: it.service, version: it.version } }));
+}
+
+/** As with services, only the first groups of the default namespace are named. */
+function unservedKeySamples(counts: ScrapeSnapshot['unservedKeys']): Sample[] {
+  const sums = new Map<string, number>();
+  for (const [path, count] of counts) {
+    const isNamed = extractNamespaceRoot(path) === ROOT && sums.size < SERVICES_MAX;
+    const group = isNamed ? path : OTHER_SERVICES_LABEL;
+    sums.set(group, (sums.get(group) ?? 0) + count);
+  }
+  return [...sums].map(([group, value]) => ({ value, labels: { group } }));
 }
 
 type ServiceCount = Pick<InstanceCount, 'service' | 'count'>;

@@ -34,6 +34,7 @@ import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../limits.js';
 import type { Member } from '../member.js';
 import type { MemberView } from '../member-api.js';
 import type { CoreComponents } from '../member-core.js';
+import { countUnservedKeys } from '../queries/queue-queries.js';
 
 export interface ScrapeSnapshot {
   /** The cluster epoch that the member serves. */
@@ -90,6 +91,8 @@ export interface ScrapeSnapshot {
   readonly storage: StorageStatus;
   /** Number of hosts, in all namespaces, by the problem of their agent. */
   readonly agentProblems: Readonly<Record<string, number>>;
+  /** Number of keys that have had no running owner for a minute, by the full path of their group. */
+  readonly unservedKeys: ReadonlyMap<string, number>;
   readonly connections: Traffic &
     Pick<ConnectionLimiter, 'current' | 'limit' | 'opened' | 'refused'>;
   /** Usage and limit of each resource that clients share, by resource name. */
@@ -166,7 +169,7 @@ export function createSnapshotReader(
 ): () => Promise<ScrapeSnapshot> {
   let walk: Promise<CatalogMetrics> | undefined;
   return async () => {
-    walk ??= runInSlices(readCatalog(member), clock).finally(() => {
+    walk ??= runInSlices(readCatalog(member, clock.wallMs()), clock).finally(() => {
       walk = undefined;
     });
     const counts = await walk;
@@ -263,12 +266,13 @@ const PAGE_OPTIONS = {
 
 type ServiceCounts = Pick<ScrapeSnapshot, 'instances' | 'checks' | 'expectations'>;
 
-type CatalogMetrics = ServiceCounts & Pick<ScrapeSnapshot, 'health' | 'agentProblems'>;
+type CatalogMetrics = ServiceCounts &
+  Pick<ScrapeSnapshot, 'health' | 'agentProblems' | 'unservedKeys'>;
 
-/** Reads the metrics of services and hosts. The result is not an atomic snapshot. */
-function* readCatalog(member: Member): Steps<CatalogMetrics> {
+/** Reads the metrics of services, hosts and groups. The result is not an atomic snapshot. */
+function* readCatalog(member: Member, time: number): Steps<CatalogMetrics> {
   const tree = () => member.core.tree;
-  const { clients, counts: instanceCounts } = member.core.parts;
+  const { clients, counts: instanceCounts, keyOutages } = member.core.parts;
   const counts = yield* countInstances(tree, instanceCounts);
   const health: NamedHealth[] = [];
   for (const { path } of listServices(tree)) {
@@ -278,7 +282,8 @@ function* readCatalog(member: Member): Steps<CatalogMetrics> {
     health.push({ service, health: status, reason });
     yield;
   }
-  return { ...counts, health, agentProblems: yield* tree().countAgentProblems() };
+  const unservedKeys = yield* countUnservedKeys(tree, keyOutages, time);
+  return { ...counts, health, unservedKeys, agentProblems: yield* tree().countAgentProblems() };
 }
 
 /**

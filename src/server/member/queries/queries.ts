@@ -42,6 +42,7 @@ import {
   type QueryOfType,
   withRelativePath,
 } from './query-context.js';
+import { listQueues } from './queue-queries.js';
 import { listRegions } from './region-queries.js';
 import { listServices, viewService } from './service-queries.js';
 import { explainTraffic, listSuspects } from './traffic-queries.js';
@@ -131,6 +132,7 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
       addKeyMetadata(tree, executeQuery(tree, query, context), context),
   },
   lockSessions: { requiredPermission: () => 'anyRole', execute: listLockSessions },
+  queues: { execute: listQueues },
   previewLock: { ...NODE_QUERY_DEFAULTS, execute: previewLock },
   count: {
     ...NODE_QUERY_DEFAULTS,

@@ -4,6 +4,7 @@ import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
 import { stripNamespaceRoot, toClientPath } from '../../../common/model/namespace.js';
 import type { Registrant } from '../../state/state-tables.js';
 import type { InstanceCounts } from '../indexes/instance-counts.js';
+import type { KeyOutages } from '../indexes/key-outages.js';
 import type { OmittedInstances } from '../indexes/omitted-instances.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { PenaltyTable } from '../penalties/penalty-table.js';
@@ -28,6 +29,7 @@ export interface QueryContext extends PointReadContext {
   readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
   readonly counts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>;
   readonly routing: Pick<RoutingIndex, 'weights' | 'explain'>;
+  readonly keyOutages: Pick<KeyOutages, 'getSince'>;
   readonly healthOf: HealthReader;
   readonly penalties: Pick<PenaltyTable, 'getCause'>;
   readonly versions: VersionReader;

@@ -11,12 +11,14 @@ import {
   RESTORE_LOCK_DELAY_MS,
 } from '../../../common/model/key-locks.js';
 import { extractNamespaceRoot, qualifyPath } from '../../../common/model/namespace.js';
+import type { QueueIndex } from '../queues/queue-index.js';
 import type { RbacPolicy } from '../rbac/policy.js';
 import type { KeyTable, LockSessionTable } from './tables.js';
 
 interface Tables {
   readonly keys: KeyTable;
   readonly lockSessions: LockSessionTable;
+  readonly queues: QueueIndex;
   readonly rbac: RbacPolicy;
   readonly epochStart: { get(): { readonly time: number } | undefined };
 }
@@ -35,6 +37,11 @@ export class LockReader {
 
   get changeRevision(): number {
     return this.#state.lockSessions.changeRevision;
+  }
+
+  /** The locks of all kinds, with the semaphores, elections and groups. */
+  get queues(): QueueIndex {
+    return this.#state.queues;
   }
 
   getMetadata(path: string): KeyMetadata | undefined {

@@ -86,15 +86,20 @@ export class LockSessionTable {
   }
 }
 
+/** Called with 1 for a row that is stored, and with -1 for one that is removed. */
+type RowListener = (row: KeyRow, delta: 1 | -1) => void;
+
 /** Has a row for each key that has flags, or has been locked. */
 export class KeyTable {
   readonly #tracker: DirtyTracker;
   readonly #sessions: LockSessionTable;
   readonly #byPath = new Map<string, RetainedRow<KeyRow>>();
   readonly #bySession = new MultiMap<SessionId, string>();
+  readonly #onChange: RowListener;
 
-  constructor(tracker: DirtyTracker, sessions: LockSessionTable) {
+  constructor(tracker: DirtyTracker, sessions: LockSessionTable, onChange: RowListener) {
     this.#tracker = tracker;
+    this.#onChange = onChange;
     this.#sessions = sessions;
   }
 
@@ -135,7 +140,10 @@ export class KeyTable {
   set(row: KeyRow): () => void {
     const record = this.#byPath.get(row.path);
     const previous = record?.row ?? this.toBlankRow(row.path);
-    if (record !== undefined) this.#tracker.markRemoved(record);
+    if (record !== undefined) {
+      this.#tracker.markRemoved(record);
+      this.#onChange(record.row, -1);
+    }
     this.#byPath.delete(row.path);
     this.#bySession.delete(previous.session, row.path);
     if (row.flags !== '0' || row.lockIndex > 0 || row.session !== NO_SESSION)
@@ -146,6 +154,7 @@ export class KeyTable {
   load(row: KeyRow): TrackedRow {
     const record = new RetainedRow(`K${row.path}`, row);
     this.#byPath.set(row.path, record);
+    this.#onChange(row, 1);
     if (row.session !== NO_SESSION) this.#bySession.add(row.session, row.path);
     return record;
   }

@@ -47,6 +47,7 @@ const anonymousContext = {
     advanceCount: () => 0,
   },
   routing: { weights: () => undefined, explain: () => ({ receivesTraffic: true, reasons: [] }) },
+  keyOutages: { getSince: () => 0 },
   healthOf: () => makeServiceHealth(),
   versions: { summarize: () => undefined },
   authorizer: createAllowAllAuthorizer(),

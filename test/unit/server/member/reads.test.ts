@@ -7,6 +7,7 @@ import {
   ReadScheduler,
 } from '../../../../src/server/member/clients/read-scheduler.js';
 import { InstanceCounts } from '../../../../src/server/member/indexes/instance-counts.js';
+import { KeyOutages } from '../../../../src/server/member/indexes/key-outages.js';
 import { OmittedInstances } from '../../../../src/server/member/indexes/omitted-instances.js';
 import { RoutingIndex } from '../../../../src/server/member/indexes/routing-index.js';
 import type { ReadRequest } from '../../../../src/server/member/member-api.js';
@@ -35,6 +36,7 @@ class Fixture {
       state,
       readIndexRounds,
       routing,
+      keyOutages: new KeyOutages(state, 0),
       omitted: new OmittedInstances(state),
       watches,
       counts,

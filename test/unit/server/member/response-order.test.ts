@@ -11,6 +11,7 @@ import {
   ReadScheduler,
 } from '../../../../src/server/member/clients/read-scheduler.js';
 import { InstanceCounts } from '../../../../src/server/member/indexes/instance-counts.js';
+import { KeyOutages } from '../../../../src/server/member/indexes/key-outages.js';
 import { OmittedInstances } from '../../../../src/server/member/indexes/omitted-instances.js';
 import { RoutingIndex } from '../../../../src/server/member/indexes/routing-index.js';
 import type { WatchStart } from '../../../../src/server/member/member-api.js';
@@ -149,6 +150,7 @@ describe('the order of responses and events', () => {
       watches,
       counts,
       routing,
+      keyOutages: new KeyOutages(state, 0),
       omitted: new OmittedInstances(state),
       healthOf: () => makeServiceHealth(),
       versions: { summarize: () => undefined },

@@ -161,3 +161,147 @@ class ShareResponse(_message.Message):
     applied: int
     error: _errors_pb2.ErrorDetail
     def __init__(self, is_complete: _Optional[bool] = ..., start: _Optional[_Iterable[_Union[KeyToken, _Mapping]]] = ..., stop: _Optional[_Iterable[_Union[KeyToken, _Mapping]]] = ..., lost: _Optional[_Iterable[_Union[KeyToken, _Mapping]]] = ..., applied: _Optional[int] = ..., error: _Optional[_Union[_errors_pb2.ErrorDetail, _Mapping]] = ...) -> None: ...
+
+class QueuesRequest(_message.Message):
+    __slots__ = ("path", "consistency", "min_revision", "after", "is_exact", "key", "find", "has_unserved_keys", "contender_limit", "key_limit")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    MIN_REVISION_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    IS_EXACT_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    FIND_FIELD_NUMBER: _ClassVar[int]
+    HAS_UNSERVED_KEYS_FIELD_NUMBER: _ClassVar[int]
+    CONTENDER_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    KEY_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    consistency: _tree_pb2.Consistency
+    min_revision: int
+    after: str
+    is_exact: bool
+    key: str
+    find: str
+    has_unserved_keys: bool
+    contender_limit: int
+    key_limit: int
+    def __init__(self, path: _Optional[str] = ..., consistency: _Optional[_Union[_tree_pb2.Consistency, str]] = ..., min_revision: _Optional[int] = ..., after: _Optional[str] = ..., is_exact: _Optional[bool] = ..., key: _Optional[str] = ..., find: _Optional[str] = ..., has_unserved_keys: _Optional[bool] = ..., contender_limit: _Optional[int] = ..., key_limit: _Optional[int] = ...) -> None: ...
+
+class QueuesResponse(_message.Message):
+    __slots__ = ("queues", "revision", "next_after", "is_partial")
+    QUEUES_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    NEXT_AFTER_FIELD_NUMBER: _ClassVar[int]
+    IS_PARTIAL_FIELD_NUMBER: _ClassVar[int]
+    queues: _containers.RepeatedCompositeFieldContainer[Queue]
+    revision: int
+    next_after: str
+    is_partial: bool
+    def __init__(self, queues: _Optional[_Iterable[_Union[Queue, _Mapping]]] = ..., revision: _Optional[int] = ..., next_after: _Optional[str] = ..., is_partial: _Optional[bool] = ...) -> None: ...
+
+class Queue(_message.Message):
+    __slots__ = ("path", "kind", "limit", "holder_count", "waiter_count", "contenders", "is_continued", "last_run", "key_counts", "keys", "matching_keys")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    HOLDER_COUNT_FIELD_NUMBER: _ClassVar[int]
+    WAITER_COUNT_FIELD_NUMBER: _ClassVar[int]
+    CONTENDERS_FIELD_NUMBER: _ClassVar[int]
+    IS_CONTINUED_FIELD_NUMBER: _ClassVar[int]
+    LAST_RUN_FIELD_NUMBER: _ClassVar[int]
+    KEY_COUNTS_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    MATCHING_KEYS_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    kind: str
+    limit: int
+    holder_count: int
+    waiter_count: int
+    contenders: _containers.RepeatedCompositeFieldContainer[Contender]
+    is_continued: bool
+    last_run: LastRun
+    key_counts: KeyCounts
+    keys: _containers.RepeatedCompositeFieldContainer[KeyStatus]
+    matching_keys: int
+    def __init__(self, path: _Optional[str] = ..., kind: _Optional[str] = ..., limit: _Optional[int] = ..., holder_count: _Optional[int] = ..., waiter_count: _Optional[int] = ..., contenders: _Optional[_Iterable[_Union[Contender, _Mapping]]] = ..., is_continued: _Optional[bool] = ..., last_run: _Optional[_Union[LastRun, _Mapping]] = ..., key_counts: _Optional[_Union[KeyCounts, _Mapping]] = ..., keys: _Optional[_Iterable[_Union[KeyStatus, _Mapping]]] = ..., matching_keys: _Optional[int] = ...) -> None: ...
+
+class Contender(_message.Message):
+    __slots__ = ("node", "state", "is_shared", "limit", "session", "host", "client", "value", "since", "key_count", "stuck_keys", "failing_keys")
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    IS_SHARED_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    SESSION_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    STUCK_KEYS_FIELD_NUMBER: _ClassVar[int]
+    FAILING_KEYS_FIELD_NUMBER: _ClassVar[int]
+    node: str
+    state: str
+    is_shared: bool
+    limit: int
+    session: int
+    host: str
+    client: str
+    value: str
+    since: int
+    key_count: int
+    stuck_keys: _containers.RepeatedScalarFieldContainer[str]
+    failing_keys: _containers.RepeatedCompositeFieldContainer[KeyFailure]
+    def __init__(self, node: _Optional[str] = ..., state: _Optional[str] = ..., is_shared: _Optional[bool] = ..., limit: _Optional[int] = ..., session: _Optional[int] = ..., host: _Optional[str] = ..., client: _Optional[str] = ..., value: _Optional[str] = ..., since: _Optional[int] = ..., key_count: _Optional[int] = ..., stuck_keys: _Optional[_Iterable[str]] = ..., failing_keys: _Optional[_Iterable[_Union[KeyFailure, _Mapping]]] = ...) -> None: ...
+
+class LastRun(_message.Message):
+    __slots__ = ("state", "host", "client", "started_at", "ended_at", "error")
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    CLIENT_FIELD_NUMBER: _ClassVar[int]
+    STARTED_AT_FIELD_NUMBER: _ClassVar[int]
+    ENDED_AT_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    state: str
+    host: str
+    client: str
+    started_at: int
+    ended_at: int
+    error: str
+    def __init__(self, state: _Optional[str] = ..., host: _Optional[str] = ..., client: _Optional[str] = ..., started_at: _Optional[int] = ..., ended_at: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
+
+class KeyCounts(_message.Message):
+    __slots__ = ("total", "stuck", "failing", "unowned", "unserved", "since", "is_lower_bound")
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    STUCK_FIELD_NUMBER: _ClassVar[int]
+    FAILING_FIELD_NUMBER: _ClassVar[int]
+    UNOWNED_FIELD_NUMBER: _ClassVar[int]
+    UNSERVED_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    IS_LOWER_BOUND_FIELD_NUMBER: _ClassVar[int]
+    total: int
+    stuck: int
+    failing: int
+    unowned: int
+    unserved: int
+    since: int
+    is_lower_bound: bool
+    def __init__(self, total: _Optional[int] = ..., stuck: _Optional[int] = ..., failing: _Optional[int] = ..., unowned: _Optional[int] = ..., unserved: _Optional[int] = ..., since: _Optional[int] = ..., is_lower_bound: _Optional[bool] = ...) -> None: ...
+
+class KeyStatus(_message.Message):
+    __slots__ = ("key", "state", "owner", "host", "fencing_token", "since", "is_unserved", "error")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    OWNER_FIELD_NUMBER: _ClassVar[int]
+    HOST_FIELD_NUMBER: _ClassVar[int]
+    FENCING_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    SINCE_FIELD_NUMBER: _ClassVar[int]
+    IS_UNSERVED_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    state: str
+    owner: str
+    host: str
+    fencing_token: int
+    since: int
+    is_unserved: bool
+    error: str
+    def __init__(self, key: _Optional[str] = ..., state: _Optional[str] = ..., owner: _Optional[str] = ..., host: _Optional[str] = ..., fencing_token: _Optional[int] = ..., since: _Optional[int] = ..., is_unserved: _Optional[bool] = ..., error: _Optional[str] = ...) -> None: ...
