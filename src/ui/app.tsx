@@ -22,6 +22,8 @@ const ClusterPage = lazy(async () => (await import('./pages/cluster-page.js')).C
 const DocsPage = lazy(async () => (await import('./pages/docs-page.js')).DocsPage);
 const HostPage = lazy(async () => (await import('./pages/hosts/host-page.js')).HostPage);
 const HostsPage = lazy(async () => (await import('./pages/hosts/host-list-page.js')).HostsPage);
+const QueuePage = lazy(async () => (await import('./pages/locks/queue-page.js')).QueuePage);
+const QueuesPage = lazy(async () => (await import('./pages/locks/queue-list-page.js')).QueuesPage);
 const SearchPage = lazy(async () => (await import('./pages/search-page.js')).SearchPage);
 const ServicePage = lazy(
   async () => (await import('./pages/services/service-detail-page.js')).ServicePage,
@@ -32,6 +34,7 @@ const PAGE_TITLES: Readonly<Record<Page, string>> = {
   overview: 'Overview',
   services: 'Services',
   hosts: 'Hosts',
+  locks: 'Locks and groups',
   docs: 'Documentation',
   tree: 'Tree',
   events: 'Events',
@@ -117,6 +120,8 @@ function Contents() {
   if (page === 'services') return <ServicesPage />;
   if (page === 'hosts' && names.length > 0) return <HostPage name={names[0]!} />;
   if (page === 'hosts') return <HostsPage />;
+  if (page === 'locks' && names.length > 0) return <QueuePage path={`/${names.join('/')}`} />;
+  if (page === 'locks') return <QueuesPage />;
   if (page === 'docs') return <DocsPage />;
   if (page === 'tree') return <TreePage />;
   if (page === 'events') return <EventsPage />;

@@ -10,6 +10,7 @@ const PAGES = [
   'overview',
   'services',
   'hosts',
+  'locks',
   'tree',
   'events',
   'cluster',

@@ -27,6 +27,7 @@ const FULL = {
   /** Maximum number of times that `growth` and `ui-pages` repeat a read. */
   repeats: 3,
   uiCatalog: { instances: 2000, services: 300 },
+  uiLocks: { keys: 10_000, waiters: 1000 },
   services: 100,
   subscribers: 1000,
   followed: 1000,
@@ -76,6 +77,7 @@ const QUICK = {
   catalogs: [20, 200],
   repeats: 0,
   uiCatalog: { instances: 40, services: 5 },
+  uiLocks: { keys: 20, waiters: 5 },
   services: 5,
   subscribers: 20,
   followed: 20,

@@ -15,6 +15,7 @@ import type { ReleaseView } from './release.js';
 import type { ServiceHealth } from './service-health.js';
 import type { ServiceSettings } from './settings.js';
 import type { SubscriberProtocol } from './subscribers.js';
+import type { FoundQueues, QueueDetails, QueueListing, QueuePanel } from './ui-queue-views.js';
 import type { SplitView } from './ui-split-view.js';
 
 /** Metadata sent with every view: the member that serves it and the viewer's permissions. */
@@ -447,6 +448,8 @@ export interface SubtreeSummary {
  * below `path`; `after`, the `next` of the previous page; and `subtree=true`.
  */
 export interface TreeView extends WithViewMetadata {
+  /** The lock, semaphore, election or group to which the node belongs. */
+  readonly queue?: QueuePanel | undefined;
   readonly path: string;
   /** Whether the viewer may read the node's value, or could if it existed. */
   readonly mayRead: boolean;
@@ -562,6 +565,7 @@ export interface SearchView extends WithViewMetadata {
   readonly instances: ListPage<FoundInstanceRow>;
   /** Matching instances that departed and have not registered again. */
   readonly departures: ListPage<DepartedInstanceRow & { readonly service: string }>;
+  readonly locks: FoundQueues;
   /** The paths of matching nodes. */
   readonly values: readonly string[];
   readonly hasMoreValues: boolean;
@@ -576,6 +580,8 @@ export interface Views {
   readonly service: ServicePageView;
   readonly hosts: HostsView;
   readonly host: HostView;
+  readonly locks: QueueListing & WithViewMetadata;
+  readonly lock: QueueDetails & WithViewMetadata;
   readonly tree: TreeView;
   readonly events: EventsView;
   readonly cluster: ClusterView;

@@ -19,6 +19,8 @@ export const UI_SEARCH_RESULTS_MAX = 20;
 export const UI_VALUE_BYTES_MAX = 64 * 1024;
 /** Maximum number of nodes that a web UI search scans: about 50 ms of work, done page by page. */
 export const UI_SEARCH_NODES_MAX = 50_000;
+/** Maximum number of pages of locks and groups that a view reads: about 6,000 locks, or 50 ms. */
+export const UI_QUEUE_PAGES_MAX = 10;
 /** Minimum interval between two rebuilds of a web UI view. Users cannot read faster updates. */
 export const UI_REFRESH_INTERVAL_MS = 500;
 /**

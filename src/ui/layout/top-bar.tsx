@@ -18,6 +18,7 @@ const TABS: readonly (readonly [Exclude<Page, 'find' | 'docs'>, string])[] = [
   ['overview', 'Overview'],
   ['services', 'Services'],
   ['hosts', 'Hosts'],
+  ['locks', 'Locks'],
   ['tree', 'Tree'],
   ['events', 'Events'],
   ['cluster', 'Cluster'],
@@ -82,7 +83,7 @@ function Search() {
       <input
         ref={inputRef}
         type="search"
-        aria-label="Search services, instances, hosts and nodes by name"
+        aria-label="Search services, instances, hosts, locks, keys and nodes by name"
         placeholder="Search by name or host"
         value={page === 'find' ? (query.text ?? '') : ''}
         onInput={({ currentTarget }) => search(currentTarget.value)}

@@ -36,7 +36,8 @@ export function OverviewPage() {
     };
   }, [issues]);
   if (view === undefined) return <Loading />;
-  if (view.services === 0) return <GettingStarted view={view} />;
+  const hasGroupIssue = view.issues.some(({ cause }) => cause.startsWith('locks'));
+  if (view.services === 0 && !hasGroupIssue) return <GettingStarted view={view} />;
   return (
     <>
       <h1 class="visually-hidden">Overview</h1>

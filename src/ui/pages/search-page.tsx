@@ -18,6 +18,7 @@ import { formatInteger } from '../format/number-format.js';
 import { buildHref, currentRoute } from '../router.js';
 import { DOCUMENTS } from './documents.js';
 import { formatHostState, getHostIcon } from './hosts/host-display.js';
+import { QueueResults } from './locks/queue-panels.js';
 import { Loading } from './overview-page.js';
 
 export function SearchPage() {
@@ -35,9 +36,11 @@ export function SearchPage() {
     );
   }
   if (view === undefined) return <Loading />;
-  const { services, hosts, instances, departures, values, events } = view;
+  const { services, hosts, instances, departures, locks, values, events } = view;
   const pages = [services, hosts, instances, departures];
-  const isEmpty = [...pages.map(({ rows }) => rows), values, events].every(({ length }) => !length);
+  const isEmpty = [...pages.map(({ rows }) => rows), locks.queues, values, events].every(
+    ({ length }) => !length,
+  );
   return (
     <div class={isPrevious ? 'results outdated' : 'results'}>
       <h1>
@@ -50,6 +53,7 @@ export function SearchPage() {
       )}
       {isEmpty && !isPrevious && <NoMatchNotice view={view} text={text} />}
       <CatalogResults view={view} />
+      {!list && <QueueResults found={locks} text={text} />}
       {!list && values.length > 0 && (
         <section>
           <h2>Nodes</h2>

@@ -42,6 +42,8 @@ const VIEW_CASES = {
   service: ['name=s0&graphs=true', 'name=s0&links=true'],
   hosts: ['', 'find=absent'],
   host: [`name=${HOST}`],
+  locks: ['', 'find=absent'],
+  lock: ['path=/locks/absent'],
   tree: ['', 'path=/services&find=UNIQUE'],
   events: [''],
   cluster: [''],
@@ -49,7 +51,7 @@ const VIEW_CASES = {
   find: ['text=absent-UNIQUE'],
 };
 
-const PLAIN_COMMANDS = `status, doctor, traffic, members list, services list, services subscribers,
+const PLAIN_COMMANDS = `status, doctor, holders, traffic, members list, services list, services subscribers,
   hosts list, regions list, events list, events audit, events slow, quota list, namespaces list,
   access list, access mode, tree du, tree quota list, export`;
 

@@ -28,6 +28,7 @@ import { removal } from './removal.mjs';
 import { sdkClients } from './sdk-clients.mjs';
 import { sdkSet } from './sdk-set.mjs';
 import { storm } from './storm.mjs';
+import { uiLocks } from './ui-locks.mjs';
 import { uiPages } from './ui-pages.mjs';
 import { unarySet } from './unary.mjs';
 import { zkIdle } from './zk-idle.mjs';
@@ -51,6 +52,7 @@ export const WORKLOADS = [
   estate,
   growth,
   uiPages,
+  uiLocks,
   churn,
   million,
   memberCrash,

@@ -33,21 +33,29 @@ const VIEWS = [
   'find?text=1&list=instances',
 ];
 
-export const uiPages = {
-  ...growth,
-  name: 'ui-pages',
-  listeners: ['consul'],
-  cases: () =>
-    sharedCases(
-      measure,
-      VIEWS.map((view) => ({
-        label: view,
-        unit: 'ms',
-        goal: `≤ ${GOAL_MS} ms`,
-        select: (results) => toResult(results.get(view)),
-      })),
-    ),
-};
+export const uiPages = createViewWorkload('ui-pages', VIEWS, (client, { uiCatalog }) =>
+  registerCatalog(client, uiCatalog),
+);
+
+/** Returns a workload that measures each view, after `fill` has written the data. */
+export function createViewWorkload(name, views, fill) {
+  const cases = views.map((view) => ({
+    label: view,
+    unit: 'ms',
+    goal: `≤ ${GOAL_MS} ms`,
+    select: (results) => toResult(results.get(view)),
+  }));
+  const fillAndMeasure = async (context) => {
+    await fill(context.system.client, context.settings);
+    return measure(context);
+  };
+  return {
+    ...growth,
+    name,
+    listeners: ['consul'],
+    cases: () => sharedCases(fillAndMeasure, cases),
+  };
+}
 
 function toResult({ first, cpuMs, span, name }) {
   return {
@@ -61,7 +69,6 @@ function toResult({ first, cpuMs, span, name }) {
 }
 
 async function measure({ system, settings, cases }) {
-  await registerCatalog(system.client, settings.uiCatalog);
   const results = new Map();
   for (const { label } of cases) {
     await restart(system);

@@ -83,6 +83,7 @@ export function listViews(client: HttpClient): Operation[] {
           service: `name=${target.service}`,
           host: `name=${target.host}`,
           tree: `path=${target.path}`,
+          lock: `path=${target.path}`,
           find: 'find=unreadable',
         };
         return [[queries[path.split('/').at(-1)!] ?? '']];

@@ -212,7 +212,10 @@ const SAMPLE_LIMITS_JSON =
  * Returns sample data for every view of the web UI. Only the name, path and search parameters of
  * the query are used.
  */
-export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
+export function makeSampleViews(
+  scene: Scene,
+  query: URLSearchParams,
+): Omit<Views, 'locks' | 'lock'> {
   const rows = makeServiceRows(scene);
   const find = query.get('find') ?? query.get('text') ?? '';
   const matching = rows.filter(({ name }) => name.includes(find));
@@ -368,6 +371,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
       hosts: toPage([SAMPLE_HOST]),
       instances: toPage(makeInstanceRows(scene).map((row) => ({ ...row, service: 'web' }))),
       departures: toPage([]),
+      locks: { queues: [], keys: [], hasMore: false },
       hasMoreValues: false,
       hasMoreEvents: true,
       values: ['/config/shop/limits'],

@@ -12,6 +12,7 @@ import { describeFailureTolerance, findMemberIssues, getClusterStatus } from './
 import type { ViewDataSource } from './data-source.js';
 import { RECENT_WINDOW_MS } from './departed-instances.js';
 import { getEventsSince, toEventRow } from './events-view.js';
+import { findQueueIssues } from './queue-lookup.js';
 import { findRegionIssues } from './region-views.js';
 import { listAllServices, sumCounts, toHealthIssue } from './service-list-view.js';
 
@@ -44,6 +45,7 @@ export async function buildOverview(source: ViewDataSource): Promise<Omit<Overvi
     );
   const issues = sortBySeverity(memberIssues, [
     ...serviceIssues,
+    ...(await findQueueIssues(source)),
     ...slowServiceIssues,
     ...(await findRegionIssues(source)),
   ]);

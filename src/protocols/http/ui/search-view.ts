@@ -26,6 +26,7 @@ import { toDepartureRow } from './departed-instances.js';
 import { buildEventsView } from './events-view.js';
 import { listHosts, matchesHost, toHostRow } from './host-views.js';
 import { parseSearchText, type Query, selectPage } from './query-params.js';
+import { searchQueues } from './queue-lookup.js';
 import { listAllServices } from './service-list-view.js';
 import { search } from './tree-search.js';
 
@@ -35,6 +36,7 @@ const NO_RESULTS = {
   hosts: NO_ROWS,
   instances: NO_ROWS,
   departures: NO_ROWS,
+  locks: { queues: [], keys: [], hasMore: false },
   values: [],
   hasMoreValues: false,
   events: [],
@@ -73,6 +75,7 @@ export async function buildSearchView(
     departures: toPage('departures', departures, (departure) => {
       return { ...toDepartureRow(source, departure), service: departure.service };
     }),
+    locks: await searchQueues(source, text),
     values: values.slice(0, UI_SEARCH_RESULTS_MAX),
     hasMoreValues: values.length > UI_SEARCH_RESULTS_MAX,
     events: events.slice(0, UI_SEARCH_RESULTS_MAX),

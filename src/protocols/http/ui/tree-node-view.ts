@@ -12,6 +12,7 @@ import { findLastChange, listNodesToDelete } from '../conditional-delete.js';
 import { UI_ROWS_MAX, UI_VALUE_BYTES_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
 import type { Query } from './query-params.js';
+import { findQueuePanel } from './queue-lookup.js';
 import { listGrantedPaths, type NodeListing, search, toChildRow } from './tree-search.js';
 import { isAllowed } from './view-metadata.js';
 
@@ -41,6 +42,7 @@ export async function buildNodeView(source: ViewDataSource, query: Query): Promi
     history,
     ...listing,
     grantedPaths: listGrantedPaths(source, path),
+    queue: await findQueuePanel(source, path),
     ...(subtree && { subtree }),
   };
 }

@@ -24,6 +24,7 @@ import { buildEventsView } from './events-view.js';
 import { buildHostsView, buildHostView } from './host-views.js';
 import { buildOverview } from './overview.js';
 import type { Query } from './query-params.js';
+import { buildQueuesView, buildQueueView } from './queue-views.js';
 import { buildSearchView } from './search-view.js';
 import { buildServiceView } from './service-detail-view.js';
 import { buildServicesView } from './service-list-view.js';
@@ -38,6 +39,8 @@ const VIEW_BUILDERS: { readonly [Name in keyof Views]: ViewBuilder } = {
   service: buildServiceView,
   hosts: buildHostsView,
   host: buildHostView,
+  locks: buildQueuesView,
+  lock: buildQueueView,
   tree: buildNodeView,
   events: buildEventsView,
   cluster: buildClusterView,

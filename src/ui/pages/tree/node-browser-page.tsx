@@ -11,6 +11,7 @@ import { Icon } from '../../components/status-icons.js';
 import { type Listing, useView } from '../../data/view-feed.js';
 import { formatCount } from '../../format/number-format.js';
 import { buildHref, currentRoute, navigate } from '../../router.js';
+import { QueueCard } from '../locks/queue-panels.js';
 import { Loading } from '../overview-page.js';
 import { beginDraft, getDraft } from './drafts.js';
 import { Editor } from './node-editor.js';
@@ -35,6 +36,7 @@ export function TreePage() {
           </div>
         )}
       </div>
+      {view.queue && <QueueCard queue={view.queue} />}
       {value !== undefined && !isRoot && <ValueCard key={path} view={view} value={value} />}
       {value === undefined && !isRoot && <AbsentNode key={path} view={view} />}
       {grantedPaths.length > 0 && <GrantedPaths paths={grantedPaths} />}
