@@ -65,28 +65,31 @@ describe('the protobuf encoder', () => {
     Object.keys(protos).map((name) => [name, protos] as const),
   );
 
-  it.each(packages)('produces the bytes of protobufjs for every message of %s', (name, protos) => {
-    const schema = loadSchema(name, protos);
-    const types = listMessageTypes(reference.lookup(name) as protobuf.Namespace);
-    expect(types).not.toEqual([]);
-    for (const type of types) {
-      const { encode, measure } = schema.codec<object>(type.fullName.slice(1));
-      const isEqual = (message: object) => {
-        const expected = encodeByReference(type, message);
-        return encode(message).equals(expected) && measure(message) === expected.length;
-      };
-      fc.assert(fc.property(createMessages(type, 1), isEqual), { numRuns: 8 });
-    }
-  });
+  it.each(packages)(
+    'produces the bytes of protobufjs for every message of %s',
+    async (name, protos) => {
+      const schema = loadSchema(name, protos);
+      const types = listMessageTypes(reference.lookup(name) as protobuf.Namespace);
+      expect(types).not.toEqual([]);
+      for (const type of types) {
+        const { encode, measure } = schema.codec<object>(type.fullName.slice(1));
+        const isEqual = (message: object) => {
+          const expected = encodeByReference(type, message);
+          return encode(message).equals(expected) && measure(message) === expected.length;
+        };
+        await fc.assert(fc.property(createMessages(type, 1), isEqual), { numRuns: 8 });
+      }
+    },
+  );
 
-  it('produces the bytes of protobufjs for every value of each scalar type', () => {
+  it('produces the bytes of protobufjs for every value of each scalar type', async () => {
     for (const [name, values] of Object.entries(SCALARS)) {
       const write = (writer: object, value: unknown) => (writer as never)[name](value);
       const isEqual = (value: unknown) =>
         write(new MessageWriter(), value)
           .take()
           .equals(write(new protobuf.Writer(), value).finish());
-      fc.assert(fc.property(values, isEqual), { numRuns: 300 });
+      await fc.assert(fc.property(values, isEqual), { numRuns: 300 });
     }
   });
 
