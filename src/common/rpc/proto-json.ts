@@ -36,8 +36,14 @@ export function fieldNames(name: MessageName): readonly string[] {
   return lookupMessageType(name).fieldsArray.map((field) => field.name);
 }
 
+/** Every REST request needs a type, and `schema().root` checks all declarations. */
+const typesByName = new Map<string, protobuf.Type>();
+
 function lookupMessageType(name: string): protobuf.Type {
-  return schema().root.lookupType(`rollcall.v1.${name}`).resolveAll() as protobuf.Type;
+  return typesByName.getOrInsertComputed(
+    name,
+    () => schema().root.lookupType(`rollcall.v1.${name}`).resolveAll() as protobuf.Type,
+  );
 }
 
 /**
