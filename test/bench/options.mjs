@@ -15,7 +15,7 @@ workloads (default: all)  ${WORKLOADS.map(({ name }) => name).join(' ')}
   --beside NAME       also measure this system, with the same generators and rounds: ${PEERS.join(', ')}
   --baseline DIR      also measure the build in another checkout, such as an earlier commit
   --compare           compare with all other systems
-  --case TEXT         run only cases whose label contains TEXT
+  --case TEXT         run only cases whose label contains TEXT; can be repeated
   --seconds N         duration of one measurement (default: 5)
   --watchers N,N      numbers of subscribers for fanout (10,100,1000,3000)
   --waiters N,N       numbers of waiters for lock (10,100,1000)
@@ -80,7 +80,7 @@ const OPTIONS = {
   rounds: { type: 'string' },
   beside: { type: 'string', multiple: true },
   compare: { type: 'boolean', default: false },
-  case: { type: 'string' },
+  case: { type: 'string', multiple: true },
   namespaces: { type: 'boolean', default: false },
   apart: { type: 'string' },
   quick: { type: 'boolean', default: false },
@@ -127,7 +127,7 @@ export function commandOf({ workloads, rounds, beside, ...values }) {
   const names = workloads.length < WORKLOADS.length ? workloads.map(({ name }) => name) : [];
   const reproducedFlags = ['case', ...Object.keys(SETTING_FLAGS), 'apart'];
   const flags = reproducedFlags.flatMap((name) =>
-    values[name] === undefined ? [] : [`--${name}`, quoteIfNeeded(values[name])],
+    [values[name] ?? []].flat().flatMap((value) => [`--${name}`, quoteIfNeeded(value)]),
   );
   const peers = beside.flatMap((name) => ['--beside', name]);
   const switches = ['namespaces', 'quick']

@@ -108,7 +108,7 @@ function selectCases({ name, workload, options }) {
   return workload
     .cases(options.settings)
     .filter(({ systems }) => systems === undefined || systems.includes(product))
-    .filter(({ label }) => options.case === undefined || label.includes(options.case));
+    .filter(({ label }) => options.case?.some((text) => label.includes(text)) ?? true);
 }
 
 /** Returns where to write CPU profiles. Only Rollcall writes them. */

@@ -10,6 +10,8 @@ const FULL = {
   minuteSeconds: 60,
   watchers: [10, 100, 1000, 3000],
   callers: [10, 300],
+  /** After this many changes, V8 has optimized most of the code that a member runs for one. */
+  warmUpChanges: 3000,
   waiters: [10, 100, 1000],
   groupWorkers: [20, 500],
   groupKeys: [1000, 10_000],
@@ -64,6 +66,7 @@ const QUICK = {
   minuteSeconds: 1,
   watchers: [20],
   callers: [3],
+  warmUpChanges: 10,
   waiters: [2],
   groupWorkers: [2],
   groupKeys: [12],

@@ -5,6 +5,7 @@ import { monotonicMs } from '../usage.mjs';
 import { serveSteps } from './generator.mjs';
 
 const lastArrivalsMs = [];
+const callers = [];
 let arrivalCount = 0;
 let registrars;
 
@@ -15,6 +16,7 @@ async function openRollcall(endpoint, { sdk, credentials }) {
     for await (const { type } of events) if (type === 'join' || type === 'leave') onChange();
   };
   return {
+    close: () => client.close(),
     async watchInstances(onChange) {
       const events = client.watchInstances('web');
       await events.next();
@@ -55,9 +57,14 @@ async function openEtcd(endpoint, { credentials }) {
         },
   );
   let lease;
+  let watcher;
   return {
+    async close() {
+      await watcher?.cancel();
+      client.close();
+    },
     async watchInstances(onChange) {
-      const watcher = await client.watch().prefix('/services/web/').create();
+      watcher = await client.watch().prefix('/services/web/').create();
       watcher.on('put', ({ value }) => onChange(JSON.parse(String(value)))).on('delete', onChange);
     },
     async register(service, port) {
@@ -79,6 +86,7 @@ async function subscribe({ endpoints, count, api, ...target }) {
   for (let i = 0; i < count; i++) {
     let changeNumber = 0;
     const client = await open(endpoints[i % endpoints.length], target);
+    callers.push(client);
     await client[api](() => {
       lastArrivalsMs[changeNumber++] = monotonicMs();
       arrivalCount++;
@@ -89,6 +97,12 @@ async function subscribe({ endpoints, count, api, ...target }) {
 async function collect({ total }) {
   await until(() => arrivalCount === total, 'every caller has every change');
   return { lastArrivalsMs };
+}
+
+async function closeCallers() {
+  await Promise.all(callers.splice(0).map((client) => client.close()));
+  lastArrivalsMs.length = 0;
+  arrivalCount = 0;
 }
 
 /** Connects one client to each member, and opens its session. */
@@ -104,9 +118,9 @@ async function change({ changes, pauseMs }) {
     startsMs.push(monotonicMs());
     if (i % 2 === 0) deregister = await registrars[i % registrars.length].register('web', 1024 + i);
     else await deregister();
-    await sleep(pauseMs);
+    if (pauseMs > 0) await sleep(pauseMs);
   }
   return { startsMs };
 }
 
-serveSteps({ subscribe, collect, openRegistrars, change });
+serveSteps({ subscribe, collect, closeCallers, openRegistrars, change });

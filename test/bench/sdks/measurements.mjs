@@ -18,6 +18,8 @@ const PAUSE_MS = 15;
 const CHANGES_PER_TURN = 20;
 const REGISTRATIONS_PER_TURN = 5;
 const SERVER_COUNT = 3;
+/** After this many changes, V8 has optimized most of the code that a member runs for one. */
+const WARM_UP_CHANGES = 3000;
 
 let lastNumber = 0;
 
@@ -46,7 +48,7 @@ async function openServices({ language, clusters }, cleanup, { name, size, step 
 }
 
 /** Replaces the oldest instances, and returns each join and leave with the time at which it began. */
-async function replaceInstances({ registry, instances }) {
+async function replaceInstances({ registry, instances }, pauseMs = PAUSE_MS) {
   const changes = [];
   while (changes.length < CHANGES_PER_TURN) {
     const isJoin = changes.length % 2 === 0;
@@ -54,7 +56,7 @@ async function replaceInstances({ registry, instances }) {
     if (isJoin) instances.push(instance);
     changes.push({ type: isJoin ? 'join' : 'leave', id: instance.id, atMs: monotonicMs() });
     await (isJoin ? registry.register(instance) : registry.deregister(instance));
-    await sleep(PAUSE_MS);
+    await sleep(pauseMs);
   }
   return changes;
 }
@@ -67,12 +69,15 @@ async function takeDelay(caller, changes) {
   return median(arrivals.map(({ atMs }, i) => atMs - changes[i].atMs));
 }
 
-async function measureChangeDelay(context) {
+async function measureChangeDelay(context, { name, label, warmUpChanges = 0 }) {
   await using cleanup = new AsyncDisposableStack();
-  const options = { name: 'change', size: 50, step: 'watch' };
-  const services = await openServices(context, cleanup, options);
+  const services = await openServices(context, cleanup, { name, size: 50, step: 'watch' });
+  for (let count = 0; count < warmUpChanges; count += CHANGES_PER_TURN)
+    await Promise.all(
+      services.map(async (it) => takeDelay(it.caller, await replaceInstances(it, 0))),
+    );
   return await compareInTurns(services, context.pairCount, async (it) => ({
-    'until a caller knows of a change': await takeDelay(it.caller, await replaceInstances(it)),
+    [label]: await takeDelay(it.caller, await replaceInstances(it)),
   }));
 }
 
@@ -152,9 +157,17 @@ async function measureCalls({ language, clusters: [{ system, follower }], pairCo
 }
 
 export const MEASUREMENTS = {
-  change: measureChangeDelay,
+  change: (context) =>
+    measureChangeDelay(context, { name: 'change', label: 'until a caller knows of a change' }),
   register: measureRegistrationDelay,
   calls: measureCalls,
   'cpu-50': (context) => measureChangeCpu(context, 50),
   'cpu-5000': (context) => measureChangeCpu(context, 5000),
+  // This is last, because the members stay warm.
+  'change-warm': (context) =>
+    measureChangeDelay(context, {
+      name: 'change-warm',
+      label: `until a caller knows, after ${WARM_UP_CHANGES} changes`,
+      warmUpChanges: WARM_UP_CHANGES,
+    }),
 };

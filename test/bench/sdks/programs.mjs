@@ -13,6 +13,7 @@
  * | `deregister_all` | Deregisters those instances                                             |
  * | `prepare_calls`  | Creates a plain HTTP client for `url`, and a balanced one for `service` |
  * | `call`           | The time of `count` sequential calls, and how often each response came  |
+ * | `run_feature`    | The time of one call of `features`, and how many entries or bytes it got |
  */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,15 +1,99 @@
 /**
  * The features that `features` times: for each, what a user of each system runs through each
  * interface. A function gets that interface and the catalog (see `features.mjs`), and a system
- * without the feature has none. A feature that adds something removes it again.
+ * without the feature has none. A feature that adds something removes it again. A read verifies
+ * that it has received every entry or byte, so that no system gains by returning only a first page.
  */
 import { strictEqual } from 'node:assert';
+import { once } from 'node:events';
+import { runConcurrently } from '../run-concurrently.mjs';
 
 const INSTANCE = { address: '10.9.9.9', port: 80 };
 const INSTANCE_JSON = JSON.stringify(INSTANCE);
 const toBase64 = (text) => Buffer.from(text).toString('base64');
 /** The range of a prefix ends at its successor, and '0' follows '/'. */
 const toRange = (parent) => ({ key: toBase64(`${parent}/`), range_end: toBase64(`${parent}0`) });
+
+/** Each pattern matches the names of one kind of entry in the catalog. */
+const NAMES = {
+  instance: /\bi-\d+/g,
+  service: /\bsmall-\d+/g,
+  host: /\b10\.1\.\d+\.\d+/g,
+  value: /\bv-\d+/g,
+  lock: /\bheld-\d+/g,
+};
+
+/** Returns a call of a command whose output must name every entry of a kind. */
+const listBy =
+  (kind, ...args) =>
+  async (run, { size }) =>
+    strictEqual(new Set((await run(...args)).match(NAMES[kind])).size, size);
+
+/** Returns a call whose result must have the length that `getLength` derives from the catalog. */
+const withLength = (getLength) => (call) => async (api, catalog) =>
+  strictEqual((await call(api, catalog)).length, getLength(catalog));
+const expectEntries = withLength(({ size }) => size);
+const expectValue = withLength(({ value }) => value.length);
+
+const isSmall = (name) => name.startsWith('small-');
+
+/** Returns the entries of all pages of a list in Rollcall's REST API. */
+async function readPages(send, path, field) {
+  const entries = [];
+  for (let query = ''; ;) {
+    const page = JSON.parse(await send('GET', path + query));
+    entries.push(...page[field]);
+    if (!page.nextAfter) return entries;
+    query = `${path.includes('?') ? '&' : '?'}after=${encodeURIComponent(page.nextAfter)}`;
+  }
+}
+
+const readJson = async (send, path) => JSON.parse(await send('GET', path));
+const readRange = async (send, range) => JSON.parse(await send('POST', '/kv/range', range)).kvs;
+
+/**
+ * Returns the Python and Go calls of a feature. The programs of `../sdks` implement it under this
+ * name, and return how many entries or bytes they have received.
+ */
+function inPrograms(name, { expected = (_) => 0, systems = ['rollcall', 'etcd'] } = {}) {
+  const call = async (program, catalog) => {
+    const { size } = catalog;
+    const { count, elapsedMs } = await program.request('run_feature', { name, size });
+    strictEqual(count, expected(catalog));
+    return { elapsedMs };
+  };
+  const bySystem = Object.fromEntries(systems.map((system) => [system, call]));
+  return { Python: bySystem, Go: bySystem };
+}
+
+const ALL_ENTRIES = { expected: ({ size }) => size };
+const ONLY_ROLLCALL = { systems: ['rollcall'] };
+
+/** Joins a group alone, waits until every key runs, and leaves. */
+async function shareKeys(client, { size }) {
+  const keys = Array.from({ length: size }, (_, i) => `key-${i}`);
+  const [started, allStarted, leave] = [new Set(), Promise.withResolvers(), new AbortController()];
+  const work = ({ key, signal }) => {
+    if (started.add(key).size === size) allStarted.resolve();
+    return once(signal, 'abort');
+  };
+  const shared = client.group('/groups/job').share(keys, work, { signal: leave.signal });
+  await Promise.race([allStarted.promise, shared]);
+  strictEqual(started.size, size);
+  leave.abort();
+  await shared;
+}
+
+/** What a feature needs besides the catalog. Each gets Rollcall's client, and returns a cleanup. */
+export const PREPARATIONS = {
+  async 'list holders'(client, { size }) {
+    const held = [];
+    await runConcurrently(size, async (i) =>
+      held.push(await client.lock(`/locks/held-${i}`).acquire()),
+    );
+    return () => runConcurrently(size, (i) => held[i].release());
+  },
+};
 
 export const FEATURES = {
   'register and deregister': {
@@ -32,42 +116,58 @@ export const FEATURES = {
         await send('POST', '/kv/deleterange', { key });
       },
     },
+    ...inPrograms('register'),
   },
+  'report a check': inPrograms('report_check', ONLY_ROLLCALL),
   'list instances': {
     SDK: {
-      rollcall: async (client, { size }) =>
-        strictEqual((await client.instances('web')).instances.length, size),
-      etcd: async (client, { size }) =>
-        strictEqual(
-          Object.keys(await client.getAll().prefix('/services/web/').json()).length,
-          size,
-        ),
+      rollcall: expectEntries(async (client) => (await client.instances('web')).instances),
+      etcd: expectEntries(async (client) =>
+        Object.values(await client.getAll().prefix('/services/web/').json()),
+      ),
     },
     CLI: {
-      rollcall: (run) => run('instances', 'web'),
-      etcd: (run) => run('get', '--prefix', '/services/web/'),
-      consul: (run) => run('catalog', 'nodes', '-service=web'),
+      rollcall: listBy('instance', 'instances', 'web'),
+      etcd: listBy('instance', 'get', '--prefix', '/services/web/'),
+      consul: listBy('instance', 'catalog', 'nodes', '-service=web'),
     },
     REST: {
-      rollcall: (send) => send('GET', '/services/web'),
-      etcd: (send) => send('POST', '/kv/range', toRange('/services/web')),
-      consul: (send) => send('GET', '/health/service/web'),
+      rollcall: expectEntries((send) => readPages(send, '/services/web', 'instances')),
+      etcd: expectEntries((send) => readRange(send, toRange('/services/web'))),
+      consul: expectEntries((send) => readJson(send, '/health/service/web')),
     },
+    ...inPrograms('list_instances', ALL_ENTRIES),
   },
   'list services': {
-    SDK: { rollcall: (client) => client.services() },
-    CLI: { rollcall: (run) => run('services'), consul: (run) => run('catalog', 'services') },
+    SDK: {
+      rollcall: expectEntries(async (client) =>
+        (await client.services()).filter(({ service }) => isSmall(service)),
+      ),
+    },
+    CLI: {
+      rollcall: listBy('service', 'services'),
+      consul: listBy('service', 'catalog', 'services'),
+    },
     REST: {
-      rollcall: (send) => send('GET', '/services'),
-      consul: (send) => send('GET', '/catalog/services'),
+      rollcall: expectEntries(async (send) =>
+        (await readPages(send, '/services', 'services')).filter(({ service }) => isSmall(service)),
+      ),
+      consul: expectEntries(async (send) =>
+        Object.keys(await readJson(send, '/catalog/services')).filter(isSmall),
+      ),
     },
   },
   'list hosts': {
-    SDK: { rollcall: (client) => client.admin.hosts() },
-    CLI: { rollcall: (run) => run('hosts'), consul: (run) => run('catalog', 'nodes') },
+    SDK: { rollcall: expectEntries((client) => client.admin.hosts()) },
+    CLI: { rollcall: listBy('host', 'hosts'), consul: listBy('host', 'catalog', 'nodes') },
     REST: {
-      rollcall: (send) => send('GET', '/hosts'),
-      consul: (send) => send('GET', '/catalog/nodes'),
+      // A host can continue on the next page.
+      rollcall: expectEntries(async (send) => [
+        ...new Set((await readPages(send, '/hosts', 'hosts')).map(({ name }) => name)),
+      ]),
+      consul: expectEntries(async (send) =>
+        (await readJson(send, '/catalog/nodes')).filter(({ Node }) => Node.startsWith('i-')),
+      ),
     },
   },
   'explain an instance': {
@@ -110,32 +210,52 @@ export const FEATURES = {
       etcd: (send, { value }) =>
         send('POST', '/kv/put', { key: toBase64('/value'), value: toBase64(value) }),
     },
+    ...inPrograms('write_value'),
   },
   'read a value': {
     SDK: {
-      rollcall: (client) => client.get('/value'),
-      etcd: (client) => client.get('/value').buffer(),
+      rollcall: expectValue(async (client) => (await client.get('/value')).data),
+      etcd: expectValue((client) => client.get('/value').buffer()),
     },
-    CLI: { rollcall: (run) => run('tree', 'get', '/value'), etcd: (run) => run('get', '/value') },
+    CLI: {
+      rollcall: expectValue(async (run) => (await run('tree', 'get', '/value')).trimEnd()),
+      etcd: expectValue(async (run) =>
+        (await run('get', '--print-value-only', '/value')).trimEnd(),
+      ),
+    },
     REST: {
-      rollcall: (send) => send('GET', '/nodes/value'),
-      etcd: (send) => send('POST', '/kv/range', { key: toBase64('/value') }),
+      rollcall: expectValue((send) => send('GET', '/nodes/value')),
+      etcd: expectValue(async (send) => {
+        const [{ value }] = await readRange(send, { key: toBase64('/value') });
+        return Buffer.from(value, 'base64');
+      }),
     },
+    ...inPrograms('read_value', { expected: ({ value }) => value.length }),
   },
   'list values': {
     SDK: {
-      rollcall: (client) => client.list('/config'),
-      etcd: (client) => client.getAll().prefix('/config/').buffers(),
+      rollcall: expectEntries(
+        async (client) => (await client.list('/config', { withData: true })).nodes,
+      ),
+      etcd: expectEntries(async (client) =>
+        Object.values(await client.getAll().prefix('/config/').buffers()),
+      ),
     },
     CLI: {
-      rollcall: (run) => run('tree', 'list', '/config'),
-      etcd: (run) => run('get', '--prefix', '--keys-only', '/config/'),
+      rollcall: listBy('value', 'tree', 'list', '/config'),
+      etcd: listBy('value', 'get', '--prefix', '--keys-only', '/config/'),
     },
     REST: {
-      rollcall: (send) => send('GET', '/nodes/config?list=true'),
-      etcd: (send) => send('POST', '/kv/range', toRange('/config')),
+      rollcall: expectEntries((send) =>
+        readPages(send, '/nodes/config?list=true&withData=true', 'nodes'),
+      ),
+      etcd: expectEntries((send) => readRange(send, toRange('/config'))),
     },
+    ...inPrograms('list_values', ALL_ENTRIES),
   },
+  'start watching values': inPrograms('watch_values', ALL_ENTRIES),
+  'create and delete a value': inPrograms('create_value'),
+  'create and delete an ephemeral value': inPrograms('create_ephemeral'),
   'lock and unlock': {
     SDK: {
       rollcall: (client) => client.lock('/locks/job').run(() => {}),
@@ -145,7 +265,15 @@ export const FEATURES = {
       rollcall: (run) => run('lock', 'job', '--', 'true'),
       etcd: (run) => run('lock', 'job', 'true'),
     },
+    ...inPrograms('lock'),
   },
+  'take and return a permit': inPrograms('acquire_permit', ONLY_ROLLCALL),
+  'campaign, read the leader and resign': inPrograms('campaign', ONLY_ROLLCALL),
+  'join a group, run all keys and leave': {
+    SDK: { rollcall: shareKeys },
+    ...inPrograms('share_keys', { ...ALL_ENTRIES, ...ONLY_ROLLCALL }),
+  },
+  'list holders': { CLI: { rollcall: listBy('lock', 'holders') } },
   'list members': {
     SDK: {
       rollcall: (client) => client.members(),
@@ -165,6 +293,12 @@ export const FEATURES = {
     CLI: {
       rollcall: (run) => run('status'),
       etcd: (run) => run('endpoint', 'status', '--cluster'),
+    },
+  },
+  'print the version': {
+    CLI: {
+      rollcall: (run) => run('--version'),
+      etcd: (run) => run('version'),
     },
   },
   'save a backup': {

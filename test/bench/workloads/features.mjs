@@ -1,23 +1,26 @@
 /**
- * Times each feature of `feature-table.mjs` through the SDK, the CLI and REST, one call at a time,
+ * Times each feature of `feature-table.mjs` through the SDKs, the CLI and REST, one call at a time,
  * in a small and a large catalog. A catalog of size N has a service of N instances on N hosts, N
  * other services, N small values, and one value of 100 × N bytes. `apply` changes N resources.
  */
 import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { Etcd3 } from 'etcd3';
 import { makeTempDir, removeTempDir, start } from '../processes.mjs';
 import { runConcurrently } from '../run-concurrently.mjs';
+import { buildProgram, startProgram } from '../sdks/programs.mjs';
 import { VALUE } from '../settings.mjs';
 import { sharedCases } from '../shared-cases.mjs';
 import { median } from '../summary.mjs';
-import { FEATURES } from './feature-table.mjs';
+import { FEATURES, PREPARATIONS } from './feature-table.mjs';
 
 const CALLS = Object.entries(FEATURES).flatMap(([feature, interfaces]) =>
   Object.entries(interfaces).map(([api, bySystem]) => ({ feature, api, bySystem })),
 );
 const toLabel = ({ feature, api }, size) => `${feature}, ${api}, ${size}`;
+const builtLanguages = new Set();
 
 export const features = {
   name: 'features',
@@ -38,34 +41,45 @@ export const features = {
     ),
 };
 
+/** Returns a settled promise for each label, so that a call that fails ends only its own case. */
 async function measure({ system, settings, cases, metered }, size) {
-  const dir = makeTempDir();
-  const catalog = describeCatalog(dir, size);
+  await using cleanup = new AsyncDisposableStack();
+  const catalog = describeCatalog(cleanup.adopt(makeTempDir(), removeTempDir), size);
   const interfaces = await OPENERS[system.name](system, catalog);
+  cleanup.defer(() => interfaces.SDK?.close());
+  const openProgram = async (language) => {
+    if (!builtLanguages.has(language)) buildProgram(language);
+    builtLanguages.add(language);
+    return cleanup.use(startProgram(language, system.name, (await system.leader()).address));
+  };
+  const measureCall = async ({ feature, api, bySystem }) => {
+    interfaces[api] ??= await openProgram(api.toLowerCase());
+    const undo = await PREPARATIONS[feature]?.(interfaces.SDK, catalog);
+    const run = () => bySystem[system.name](interfaces[api], catalog);
+    const count = settings.featureCalls[api] ?? settings.featureCalls.SDK;
+    return metered(async () => ({ value: await timeCalls(run, count) })).finally(undo);
+  };
   const results = new Map();
-  try {
-    for (const call of CALLS) {
-      const label = toLabel(call, size);
-      if (!cases.some((benchCase) => benchCase.label === label)) continue;
-      const run = () => call.bySystem[system.name](interfaces[call.api], catalog);
-      const count = settings.featureCalls[call.api];
-      results.set(label, await metered(async () => ({ value: await timeCalls(run, count) })));
-    }
-    return results;
-  } finally {
-    await interfaces.SDK?.close();
-    removeTempDir(dir);
+  for (const call of CALLS) {
+    const label = toLabel(call, size);
+    if (!cases.some((benchCase) => benchCase.label === label)) continue;
+    results.set(label, measureCall(call));
+    await Promise.allSettled([results.get(label)]);
   }
+  return results;
 }
 
-/** Returns the median duration of the calls after a first one, which fills the CLI's code cache. */
+/**
+ * Returns the median duration of the calls after a first one, which fills the CLI's code cache. A
+ * call in another process reports its own duration.
+ */
 async function timeCalls(run, count) {
   await run();
   const durationsMs = [];
   while (durationsMs.length < count) {
     const startMs = performance.now();
-    await run();
-    durationsMs.push(performance.now() - startMs);
+    const result = await run();
+    durationsMs.push(result?.elapsedMs ?? performance.now() - startMs);
   }
   return median(durationsMs);
 }
@@ -90,7 +104,7 @@ function describeCatalog(dir, size) {
 async function populate({ instances, size, value }, register, put) {
   await runConcurrently(instances.length, (i) => register(instances[i]));
   if (put === undefined) return;
-  await runConcurrently(size, (i) => put(`/config/${i}`, VALUE));
+  await runConcurrently(size, (i) => put(`/config/v-${i}`, VALUE));
   await put('/value', value);
 }
 
@@ -136,10 +150,14 @@ const OPENERS = {
 
 function createRunner([command, ...prefix], env) {
   return async (...args) => {
-    const child = start(command, [...prefix, ...args], { env: { ...process.env, ...env } });
-    const { code } = await child.ended;
+    const child = start(command, [...prefix, ...args], {
+      env: { ...process.env, ...env },
+      stdio: 'pipe',
+    });
+    const [output, { code }] = await Promise.all([text(child.stdout), child.ended]);
     if (code !== 0)
       throw new Error(`${command} ${args[0]} exited with ${code}: ${child.errorText}`);
+    return output;
   };
 }
 
@@ -147,7 +165,8 @@ function createSender(baseUrl) {
   return async (method, path, body) => {
     const request = { method, body: typeof body === 'object' ? JSON.stringify(body) : body };
     const response = await fetch(baseUrl + path, request);
-    const text = await response.text();
-    if (!response.ok) throw new Error(`${method} ${path} returned ${response.status}: ${text}`);
+    const output = await response.text();
+    if (!response.ok) throw new Error(`${method} ${path} returned ${response.status}: ${output}`);
+    return output;
   };
 }

@@ -1,6 +1,7 @@
 /**
  * Measures the time from the start of a registration or deregistration until the last caller knows,
- * with each system's Node.js client. Changes are rare and nothing is warmed up, as in production.
+ * with each system's Node.js client. Changes are rare. The members have either just started, or
+ * are warm: they have handled thousands of changes, as those of a production cluster have.
  * Each caller has its own connection, and all run in one process.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -16,6 +17,7 @@ const PAUSE_MS = 250;
 const VARIANTS = [
   { api: 'watchInstances', isSecured: false },
   { api: 'watchInstances', isSecured: true },
+  { api: 'watchInstances', isSecured: false, isWarm: true },
   { api: 'discover', isSecured: false, systems: ['rollcall'] },
   { api: 'discover', isSecured: true, systems: ['rollcall'] },
 ];
@@ -45,12 +47,13 @@ export const notify = {
   listeners: [],
   isCold: true,
   cases: ({ callers }) =>
-    VARIANTS.flatMap(({ api, isSecured, systems }, variantIndex) =>
+    VARIANTS.flatMap(({ api, isSecured, isWarm, systems }, variantIndex) =>
       callers.flatMap((count, countIndex) => {
         const measuresIdle = variantIndex === 0 && countIndex === 0;
-        const prefix = `${api}, ${isSecured ? 'TLS' : 'plaintext'}, ${count} callers`;
+        const members = isWarm ? 'warm members' : 'new members';
+        const prefix = `${members}, ${api}, ${isSecured ? 'TLS' : 'plaintext'}, ${count} callers`;
         return sharedCases(
-          (context) => measure(context, { api, count, measuresIdle }),
+          (context) => measure(context, { api, count, isWarm, measuresIdle }),
           [...METRICS, ...(measuresIdle ? [IDLE_METRIC] : [])].map(({ text, unit, figureOf }) => ({
             label: `${prefix}, ${text}`,
             unit,
@@ -63,14 +66,24 @@ export const notify = {
     ),
 };
 
-async function measure({ system, settings, metered }, { api, count, measuresIdle }) {
+/** Makes changes without pauses, for one caller at each member, and then closes those callers. */
+async function warmUp({ callers, registrars, target, changes }) {
+  const count = target.endpoints.length;
+  await callers.request({ step: 'subscribe', ...target, api: 'watchInstances', count });
+  await registrars.request({ step: 'change', changes, pauseMs: 0 });
+  await callers.request({ step: 'collect', total: count * changes });
+  await callers.request({ step: 'closeCallers' });
+}
+
+async function measure({ system, settings, metered }, { api, count, isWarm, measuresIdle }) {
   const [callers, registrars] = [startGenerator(GENERATOR), startGenerator(GENERATOR)];
   const changes = (2_000 * settings.seconds) / PAUSE_MS;
   const [credentials] = (await system.createCredentials(['notify'])) ?? [];
   const target = { sdk: system.sdk, endpoints: system.endpoints, credentials };
   try {
-    await callers.request({ step: 'subscribe', ...target, api, count });
     await registrars.request({ step: 'openRegistrars', ...target });
+    if (isWarm) await warmUp({ callers, registrars, target, changes: settings.warmUpChanges });
+    await callers.request({ step: 'subscribe', ...target, api, count });
     await sleep(1_000);
     const callersStartSeconds = cpuSeconds(callers.pid);
     const result = await metered(async () => {

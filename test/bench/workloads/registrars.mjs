@@ -1,5 +1,6 @@
 /** Starts and controls the generator processes of the workloads with registered clients. */
 import { fileURLToPath } from 'node:url';
+import { Etcd3 } from 'etcd3';
 import { startGenerator } from '../generators/generator.mjs';
 
 const REGISTRARS = fileURLToPath(new URL('../generators/registrars.mjs', import.meta.url));
@@ -20,14 +21,14 @@ export async function withRegistrars({ system, settings, clients, isLight = fals
     Promise.all(generators.map((generator, i) => generator.request(request(i))));
   const library = system.name === 'etcd' ? 'etcd3' : 'sdk';
   const firstClient = (i) => Math.floor((clients * i) / processes);
-  const register = async (options) => {
+  const register = async ({ offset = 0, ...options }) => {
     const responses = await broadcast((i) => ({
       step: 'open',
       kind: isLight ? 'light' : library,
       sdk: system.sdk,
       endpoints: system.endpoints,
-      first: firstClient(i),
-      end: firstClient(i + 1),
+      first: offset + firstClient(i),
+      end: offset + firstClient(i + 1),
       services: settings.services,
       ...options,
     }));
@@ -51,8 +52,16 @@ export async function withRegistrars({ system, settings, clients, isLight = fals
   }
 }
 
-/** Returns the number of instances in a Rollcall cluster, not counting suspects. */
+/** Returns the number of instances in a cluster, not counting suspects. */
 export async function countInstances(system) {
+  if (system.name === 'etcd') {
+    const client = new Etcd3({ hosts: (await system.leader()).address });
+    return client
+      .getAll()
+      .prefix('/services/')
+      .count()
+      .finally(() => client.close());
+  }
   const services = await system.client.services({ timeoutMs: 60_000 });
   return services.reduce((total, { instances, suspect }) => total + instances - suspect, 0);
 }

@@ -5,11 +5,14 @@ import (
 	"sync"
 
 	etcd "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
 // An etcdSystem keeps each instance as JSON under /services/SERVICE/ID.
 type etcdSystem struct {
 	client *etcd.Client
+	// session is the lease of all locks.
+	session *concurrency.Session
 
 	mu        sync.Mutex
 	instances map[string]*instance

@@ -33,12 +33,13 @@ type system interface {
 	discover(service string)
 	listInstances() []instance
 	register(service string, i instance) (deregister func())
+	runFeature(name string, size int) (count int)
 }
 
 type request struct {
-	Step, Service, URL, Variant, Side string
-	Count                             int
-	Instance                          instance
+	Step, Service, URL, Variant, Side, Name string
+	Count, Size                             int
+	Instance                                instance
 }
 
 type arrival struct {
@@ -103,6 +104,10 @@ func (p *program) run(r request) any {
 		}
 		group.Wait()
 		p.closers = nil
+	case "run_feature":
+		startMs := readClockMs(unix.CLOCK_MONOTONIC)
+		count := p.system.runFeature(r.Name, r.Size)
+		return map[string]any{"elapsedMs": readClockMs(unix.CLOCK_MONOTONIC) - startMs, "count": count}
 	case "prepare_calls":
 		balanced := p.system.(*rollcallSystem).createTransport(r.Service)
 		p.targets = map[string]target{

@@ -9,6 +9,10 @@ import (
 type rollcallSystem struct {
 	client *rollcall.Client
 	view   *rollcall.View
+
+	// checked is the registration whose check the features report.
+	checked *rollcall.Registration
+	reports int
 }
 
 func connectRollcall(endpoint string) system {

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 import aetcd
 import httpx
 import rollcall
+from features import EtcdFeatures, RollcallFeatures
 
 
 def read_clock_ms():
@@ -19,6 +20,7 @@ def read_clock_ms():
 class Rollcall:
     def __init__(self, endpoint):
         self.client = rollcall.aio.connect(endpoint)
+        self.features = RollcallFeatures(self.client)
 
     async def watch(self, service, on_change):
         events = self.client.watch_instances(service)
@@ -66,6 +68,7 @@ class Etcd:
     def __init__(self, endpoint):
         host, port = endpoint.split(":")
         self.client = aetcd.Client(host, int(port))
+        self.features = EtcdFeatures(self.client)
 
     async def watch(self, service, on_change):
         prefix = f"/services/{service}/".encode()
@@ -130,6 +133,11 @@ class Steps:
     async def deregister_all(self):
         closers, self.closers = self.closers, []
         await asyncio.gather(*(close() for close in closers))
+
+    async def run_feature(self, name, size):
+        start_ms = read_clock_ms()
+        count = await getattr(self.system.features, name)(size)
+        return {"elapsedMs": read_clock_ms() - start_ms, "count": count or 0}
 
     async def prepare_calls(self, service, url):
         self.blocking_client = rollcall.connect(self.endpoint)
