@@ -194,3 +194,20 @@ async def test_an_early_release_does_not_cancel_the_block(aio, client, name):
         await held.release()
         await aio.put(f"/{name}/after", "")
     assert client.get(f"/{name}/after")
+
+
+@with_async_client
+async def test_a_server_has_a_shared_penalty_while_its_loop_is_blocked(aio, client, name):
+    for port in (1, 2):
+        client.register(name, port=port)
+    own = (await aio.register(name, port=3)).instance.id
+    discovery = client.discover(name).ready(3)
+    view = discovery._get()
+
+    def report_until_penalized():
+        view.runtime.post(lambda: view.connection.send_signal(name, own, "overdue"))
+        time.sleep(0.3)
+        return own in view.balancer.penalized
+
+    eventually(report_until_penalized)
+    await asyncio.to_thread(eventually, lambda: not view.balancer.penalized)
