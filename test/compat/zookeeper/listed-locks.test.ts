@@ -61,6 +61,6 @@ test("Curator's read-write lock, semaphore and latch are listed with their holde
   skipIfMissing(context, findMissingJavaTools());
   const { dir, remove } = compilePrograms();
   onTestFinished(remove);
-  const command = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(dir), 'CuratorRecipes'];
+  const command = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(dir), 'CuratorContenders'];
   await checkScenarios('curator', command, [...SCENARIOS, ['election', 1, 'latch', 'latch']]);
 }, 120_000);
