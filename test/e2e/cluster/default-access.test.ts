@@ -55,8 +55,7 @@ async function setUp(context: TestContext) {
   const visit = (line: string, port = 8655) => run('visitor', `${line} ${connection(port)}`);
   const asOwner = (line: string) =>
     run('member', `${line} ${connection(8655)} --token-file r1/owner.token`);
-  const locally = (line: string) =>
-    run('member', `${line} --endpoints 127.0.0.1:8655 --ca ca.crt`);
+  const locally = (line: string) => run('member', `${line} --endpoints 127.0.0.1:8655 --ca ca.crt`);
   return { dir, run, serve, visit, asOwner, locally };
 }
 
