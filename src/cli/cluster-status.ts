@@ -303,6 +303,8 @@ async function readAuditSince(client: api.Client, since: number): Promise<api.Au
 
 /** All fields are missing without a quorum or read permission. */
 export interface ServicesStatus {
+  /** Why the services could not be read, although there is a quorum. */
+  readonly servicesError?: string | undefined;
   readonly regions?: api.Regions | undefined;
   readonly unservedGroups?: readonly UnservedGroup[] | undefined;
   readonly registeredIntoDrain?: readonly DrainedRegistration[] | undefined;
@@ -381,12 +383,17 @@ export async function readServicesStatus(
   hasQuorum: boolean,
 ): Promise<ServicesStatus> {
   if (!hasQuorum) return {};
+  let servicesError: string | undefined;
   const [services, regions, unservedGroups] = await Promise.all([
-    client.services().catch(() => undefined),
+    client.services().catch((error: Error) => {
+      servicesError = error.message;
+      return undefined;
+    }),
     client.admin.regions().catch(() => undefined),
     readUnservedGroups(client).catch(() => undefined),
   ]);
   return {
+    servicesError,
     regions,
     unservedGroups,
     registeredIntoDrain:

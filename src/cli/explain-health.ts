@@ -3,6 +3,7 @@
 import type { Client, HealthCheck, Instance, Prober } from '../client/index.js';
 import { servicePath } from '../common/codec/instance.js';
 import {
+  describeHealthFailures,
   describeUnchecked,
   isUnchecked,
   listFailingChecks,
@@ -31,10 +32,13 @@ export function explainHealth(instance: Instance, now: number): string[] {
     ({ scope, reason }) =>
       `${scope === 'host' ? 'Its host' : 'It'} is in maintenance mode${ending(reason)}`,
   );
-  const checks = listFailingChecks(instance).map(({ id, kind, status, output, since }) => {
+  const checks = listFailingChecks(instance).map((check) => {
+    const { id, kind, status, output, since, pending } = check;
     const effect = status === 'warning' ? ', which does not stop its traffic' : '';
     const age = describeAge(since, now);
-    return `Its ${kind} check "${id}" has had status ${status} for ${age}${effect}${ending(output)}`;
+    // A result that differs only in its output is not stored, so the current output is unknown.
+    const outputAge = pending || output === '' ? '' : '. Its output at the last change was';
+    return `Its ${kind} check "${id}" has had status ${status} for ${age}${effect}${outputAge}${ending(output)}`;
   });
   const probers = (instance.checks ?? []).flatMap(explainProbers);
   const hostChecks = listHostChecks(instance)
@@ -62,11 +66,11 @@ function explainProbers({ id, status, connectFailed, probers = [] }: HealthCheck
 }
 
 /** Lists the instances of a service that have a failing check or are in maintenance mode. */
-export function explainServiceHealth(instances: readonly Instance[]): string[] {
+export function explainServiceHealth(instances: readonly Instance[], now: number): string[] {
   const failing = instances.filter((instance) => summarizeHealth(instance) !== '');
   const lines = failing.slice(0, LISTED_MAX).map((row) => {
     const failOpen = row.annotations?.failOpen ? ' (served because of --fail-open)' : '';
-    return `${describeInstanceName(row)} is ${getDisplayState(row)}${failOpen}, ${summarizeHealth(row, FAILURE_CHARACTERS_MAX)}`;
+    return `${describeInstanceName(row)} is ${getDisplayState(row)}${failOpen}, ${summarizeHealth(row, FAILURE_CHARACTERS_MAX)}${describeOutputAge(row, now)}`;
   });
   if (failing.length <= LISTED_MAX) return lines;
   const others = count(failing.length - LISTED_MAX, 'other');
@@ -74,6 +78,15 @@ export function explainServiceHealth(instances: readonly Instance[]): string[] {
     ...lines,
     `For ${others}, see ${inlineCommand`rollcall instances ${failing[0]!.service}`}.`,
   ];
+}
+
+/** Dates the output in `summarizeHealth`, which prefers maintenance mode and the host's checks. */
+function describeOutputAge(instance: Instance, now: number): string {
+  const [check] = listFailingChecks(instance);
+  if (check === undefined || check.pending || check.output === '') return '';
+  const [shown] = describeHealthFailures(instance);
+  const isShown = shown === describeHealthFailures({ checks: [check] })[0];
+  return isShown ? ` (output up to ${describeAge(check.since, now)} old)` : '';
 }
 
 /** Names the instances of a service that nothing checks. Only their nodes tell their sessions. */

@@ -1,6 +1,6 @@
 /** Explains what an instance's host means for it, for `rollcall why`. */
 
-import type { Client, Host, Instance } from '../client/index.js';
+import type { Client, DepartureView, Host, Instance } from '../client/index.js';
 import { describeAgentProblems } from '../common/format/hosts.js';
 import { describeAge, describeUntil } from '../common/format/units.js';
 import { isProbe } from '../common/model/health-check.js';
@@ -45,20 +45,20 @@ export function describeAgentDown(host: Host | undefined, now: number): string[]
 const HOSTS_DESCRIBED_MAX = 10;
 
 /**
- * Describes the agents that cannot register a service, and the problems of the agents at the
- * addresses of its latest departures. An error does not hide the rest of the explanation.
+ * Describes the agents that cannot register a service, and the problems of the agents on the
+ * hosts of its latest departures. An error does not hide the rest of the explanation.
  */
 export async function explainServiceAgents(
   client: Client,
   service: string,
-  departed: readonly { readonly address: string; readonly time: number }[] = [],
+  departed: readonly Pick<DepartureView, 'host' | 'address' | 'time'>[] = [],
 ): Promise<string[]> {
-  const addresses = new Set(
-    departed.toSorted((a, b) => b.time - a.time).map(({ address }) => address),
+  const hosts = new Set(
+    departed.toSorted((a, b) => b.time - a.time).map(({ host, address }) => host || address),
   );
   const [refused, ...former] = await Promise.all([
     client.admin.hosts({ refusedService: service }).catch(() => []),
-    ...[...addresses].slice(0, HOSTS_DESCRIBED_MAX).map((address) => fetchHost(client, address)),
+    ...[...hosts].slice(0, HOSTS_DESCRIBED_MAX).map((name) => fetchHost(client, name)),
   ]);
   const lines = [...refused.slice(0, HOSTS_DESCRIBED_MAX), ...former].flatMap((host) =>
     host === undefined ? [] : describeAgentProblems(host, service),

@@ -1469,7 +1469,8 @@ type EventsRequest struct {
 	// Instance to filter by, as "service/id". If set, the response has only the event for that
 	// instance's latest deregistration, and omits the other instances that left with it.
 	Instance string `protobuf:"bytes,2,opt,name=instance,proto3" json:"instance,omitempty"`
-	// Part of the name of an instance or of a host. If set, bulk changes have `matches`.
+	// Part of the name of an instance or of a host. If set, bulk changes have `matches`. The instance
+	// with exactly this ID or name also gets health events for changes that are summed with others.
 	Find          string `protobuf:"bytes,3,opt,name=find,proto3" json:"find,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1710,8 +1711,8 @@ func (x *BulkChangeEvent) GetMatches() []string {
 	return nil
 }
 
-// A change of one health check or of an instance's maintenance mode. Changes in quick succession
-// are merged, and the time of the ClusterEvent is that of the latest one.
+// A change of one health check or of an instance's maintenance mode. The repetitions of a flapping
+// check are merged, and the time of the ClusterEvent is that of the latest one.
 type HealthChangeEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time of the first merged change, in Unix milliseconds.

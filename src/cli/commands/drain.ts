@@ -32,7 +32,7 @@ import {
   parseInstanceNames,
 } from '../option-parsers.js';
 import { waitThroughOutages } from '../outages.js';
-import { note, printText } from '../output.js';
+import { note, printable, printText } from '../output.js';
 
 const WAIT_MS_DEFAULT = 300_000;
 /** Many servers exit at SIGTERM without finishing their requests. */
@@ -212,12 +212,21 @@ async function runUndrain(
   checkSelection(names, options);
   const { host, reason, dryRun } = options;
   if (host !== undefined) return undrainHost(client, host, options);
-  const removedOverrides = new Map<InstanceName, OverrideView>();
-  for (const name of names) removedOverrides.set(name, await getActiveOverride(client, name));
-  for (const name of names) {
+  const overrides = new Map(
+    (await client.admin.overrides()).map((override) => [describeInstanceName(override), override]),
+  );
+  const findOverride = (name: InstanceName) => overrides.get(describeInstanceName(name));
+  const others = names.filter((name) => findOverride(name) === undefined);
+  if (others.length === names.length)
+    throw await createNotDrainedError(client, others[0]!, overrides);
+  // A drain of many instances can still be undone after some of its drains have ended.
+  await checkInstancesKnown(client, others);
+  for (const name of others)
+    note(printable(`${describeInstanceName(name)} has no drain of its own`));
+  for (const name of names.filter(findOverride)) {
     await runInstanceAction(client, {
       names: [name],
-      resultText: describeOverrideRemoval(removedOverrides.get(name)!),
+      resultText: describeOverrideRemoval(findOverride(name)!),
       dryRun: dryRun === true,
       impacts: [],
       perform: ({ service, id }) => client.admin.undrain(service, id, { reason }),
@@ -236,24 +245,24 @@ async function findDrainedHost(client: Client, name: InstanceName): Promise<stri
   return instances.find(({ id }) => id === name.id)?.annotations?.drainedHost;
 }
 
-async function getActiveOverride(client: Client, name: InstanceName): Promise<OverrideView> {
-  const overrides = await client.admin.overrides();
-  const activeOverride = overrides.find(
-    ({ service, id }) => service === name.service && id === name.id,
-  );
-  if (activeOverride !== undefined) return activeOverride;
+async function createNotDrainedError(
+  client: Client,
+  name: InstanceName,
+  overrides: ReadonlyMap<string, OverrideView>,
+): Promise<Failure> {
   const instanceName = describeInstanceName(name);
   const host = await findDrainedHost(client, name);
   if (host !== undefined) {
     const hint = `undo that with ${inlineCommand`rollcall undrain --host ${host}`}`;
-    throw new Failure(`${instanceName} has no drain of its own, but host ${host} is drained`, hint);
+    return new Failure(
+      `${instanceName} has no drain of its own, but host ${host} is drained`,
+      hint,
+    );
   }
-  const suggestion = formatDidYouMean(
-    findSimilarNames(instanceName, overrides.map(describeInstanceName)),
-  );
+  const suggestion = formatDidYouMean(findSimilarNames(instanceName, [...overrides.keys()]));
   const message = `${instanceName} is not drained: nothing to undo${suggestion}`;
   const hint = `see ${inlineCommand`rollcall services show ${name.service}`}`;
-  throw new Failure(message, hint);
+  return new Failure(message, hint);
 }
 
 /** Returns the message for an undone drain or block, with who had set it and why. */

@@ -8,10 +8,10 @@ import type {
   BulkChangeEvent,
   Client,
   DepartureView,
+  HealthChangeEvent,
   Host,
   Instance,
   InstanceExplanation,
-  MemberEvents,
   OverrideView,
   RememberedSuspect,
   TreeNode,
@@ -23,11 +23,6 @@ import { instancePath } from '../../common/codec/instance.js';
 import { validateInstanceUrl } from '../../common/codec/instance-address.js';
 import { describeActor } from '../../common/format/actors.js';
 import { describeSession, formatAddress } from '../../common/format/addresses-and-ids.js';
-import {
-  describeCommon,
-  describeSpan,
-  mergeBulkChanges,
-} from '../../common/format/cluster-events.js';
 import {
   describeReason,
   getDepartureHint,
@@ -57,7 +52,6 @@ import { awaitsReclaim, hasReason } from '../../common/model/instance-status.js'
 import { DEPARTURES_PER_SERVICE_MAX } from '../../common/model/limits.js';
 import { getCopyRegion, LOCAL_ONLY, toOriginalId } from '../../common/model/regions.js';
 import type { VersionPolicy, VersionSummary } from '../../common/model/split.js';
-import { callEachMember } from '../cluster-status.js';
 import { getCommandDeps, wallMs } from '../command-deps.js';
 import type { Command, Flags } from '../command-helpers.js';
 import { type Exit, Failure, UsageError } from '../errors.js';
@@ -68,6 +62,7 @@ import {
   findLostTokens,
   REJECTED_HINT,
 } from '../explain-authentication.js';
+import { describeBulkChange, fetchBulkChange } from '../explain-bulk-departure.js';
 import { explainHealth, explainServiceHealth, explainUnchecked } from '../explain-health.js';
 import {
   describeAgentDown,
@@ -80,6 +75,7 @@ import {
   getAgentHint,
   listNames,
 } from '../explain-host.js';
+import { describePastFailures, fetchCheckEvents } from '../explain-past-failures.js';
 import {
   explainMissingPrimary,
   explainPrimary,
@@ -185,7 +181,8 @@ async function explainService(client: Client, service: string, output: Output): 
     ...describeDeparted(serviceState, wallMs()),
     ...regionLines,
     ...agentLines,
-    ...explainServiceHealth(instances),
+    ...explainServiceHealth(instances, wallMs()),
+    ...describePastFailures(await fetchCheckEvents(client, service), instances, wallMs()),
     ...(await explainUnchecked(client, service, instances)),
     ...explainServicePrimary(instances),
     ...(await explainMissingPrimary(client, service, instances)),
@@ -285,6 +282,12 @@ function toSuspectJson({ source, served, timeoutMs, timedOutAt, expiresAt }: Rem
 /** An instance is flapping if it leaves this many times within `FLAP_WINDOW_MS`. */
 const FLAPS_MIN = 3;
 const FLAP_WINDOW_MS = 3_600_000;
+/** The cause of a departure that has not recurred for this long is described as past. */
+const RECENT_MS = 15 * 60_000;
+
+function isRecent({ time }: DepartureView, now: number): boolean {
+  return now - time < RECENT_MS;
+}
 
 /** Describes an instance that was restored from a backup and has not timed out yet. */
 function describeRestored({ instance, session, restored }: CurrentInstance): string[] {
@@ -307,6 +310,7 @@ export function describeWhy(details: InstanceDetails, now: number): string[] {
     ...explainShare(details.service, current?.versionSummary, traffic ? [traffic] : []),
     ...describeOmittedCanary(current?.serviceInstances ?? [], current?.versions, details.id),
     ...(current === undefined ? [] : explainHealth(current.instance, now)),
+    ...describePastFailures(details.checkEvents ?? [], current ? [current.instance] : [], now),
     ...(current && isUnchecked(current.instance, current.session) ? [describeUnchecked('it')] : []),
     ...(current === undefined ? [] : explainPrimary(current.instance, current.serviceInstances)),
     ...(current?.starting === undefined ? [] : [describeStarting(current.starting)]),
@@ -341,7 +345,10 @@ function describePresence({ service, id, current, traffic }: InstanceDetails, no
       : `${name} receives no traffic, because it is not registered.`;
   const { instance, changedTime, session } = current;
   const owner = session === 0 ? 'no session' : `session ${describeSession(session)}`;
-  const since = getFailingSince(instance);
+  const since = getFailingSince({
+    ...instance,
+    checks: instance.checks?.filter(({ pending }) => !pending) ?? [],
+  });
   // A write does not date the state: the end of maintenance mode or of a drain leaves no timestamp.
   const sinceText =
     since === undefined
@@ -383,7 +390,7 @@ function describeOverride(override: OverrideView, now: number): string {
 
 /**
  * Returns a troubleshooting hint for the instance's last deregistration, or undefined if it has
- * registered again and is not flapping.
+ * registered again and the cause is not current.
  */
 function chooseHint(
   { departures, current, rejections, host, suspect }: InstanceDetails,
@@ -393,8 +400,9 @@ function chooseHint(
   if (lastDeparture === undefined) return undefined;
   // A replaced instance still needs a hint when its ID is registered: two processes may keep taking
   // the ID from each other.
-  const isResolved = current !== undefined && lastDeparture.reason !== 'replaced';
-  if (isResolved && detectFlapping(departures, now) === undefined) return undefined;
+  const mayRecur =
+    lastDeparture.reason === 'replaced' || detectFlapping(departures, now) !== undefined;
+  if (current !== undefined && !(mayRecur && isRecent(lastDeparture, now))) return undefined;
   if (leftOnTokenExpiry(lastDeparture)) return getDepartureHint(lastDeparture);
   if (rejections.length > 0) return REJECTED_HINT;
   const hasLostSession = isLoss(lastDeparture) && lastDeparture.session !== 0;
@@ -422,7 +430,9 @@ function describeLastDeparture(
     ...(rejections.length === 0
       ? []
       : [`${rejectedWhen}, members rejected a client from its address: ${rejections.join('; ')}.`]),
-    ...(lostTokens.length === 0 ? [] : [describeLostTokens(lostTokens)]),
+    ...(lostTokens.length === 0 || (hint === undefined && !isRelisted(details))
+      ? []
+      : [describeLostTokens(lostTokens)]),
     ...(hint === undefined ? [] : [`Hint: ${hint}.`]),
   ];
 }
@@ -466,7 +476,7 @@ function recentLeaves(departures: readonly DepartureView[], now: number): readon
   );
 }
 
-function describeFlapping({ departures }: InstanceDetails, now: number): string[] {
+function describeFlapping({ departures, record }: InstanceDetails, now: number): string[] {
   const flapStats = detectFlapping(departures, now);
   if (flapStats === undefined) return [];
   const counts = new Map<string, number>();
@@ -475,7 +485,14 @@ function describeFlapping({ departures }: InstanceDetails, now: number): string[
   }
   const reasons = [...counts].map(([reason, times]) => `${times} ${reason}`).join(', ');
   const periodText = describeDuration(flapStats.withinMs);
-  return [`It is flapping: it left ${flapStats.leaves} times within ${periodText} (${reasons}).`];
+  const last = recentLeaves(departures, now).at(-1)!;
+  const state = isRecent(last, now)
+    ? 'is flapping'
+    : `was flapping until ${describeAgo(last.time, now)}`;
+  const isCutOff =
+    record.departures >= DEPARTURES_PER_SERVICE_MAX && record.oldestTime! > now - FLAP_WINDOW_MS;
+  const times = `${isCutOff ? 'at least ' : ''}${flapStats.leaves} times`;
+  return [`It ${state}: it left ${times} within ${periodText} (${reasons}).`];
 }
 
 /** Describes how far back the cluster's record of the service's deregistrations goes. */
@@ -519,36 +536,40 @@ export function describeDeparted(serviceState: ServiceDepartures, now: number): 
   const verb = registeredIds.size === 1 ? 'is' : 'are';
   const suspectSuffix = suspects === 0 ? '' : `, ${suspects} of them only as SUSPECT`;
   const registeredSummary = `${count(registeredIds.size, 'instance')} of ${service} ${verb} registered${suspectSuffix}`;
+  const isFull = serviceState.departures.length >= DEPARTURES_PER_SERVICE_MAX;
   if (departed.length === 0) {
     if (suspects > 0)
       return [`${registeredSummary}; see ${inlineCommand`rollcall instances ${service}`}.`];
     const departureSummary =
       serviceState.departures.length === 0
         ? 'no instance has left recently'
-        : 'all departed instances have registered again';
+        : `${isFull ? `the instances of the last ${DEPARTURES_PER_SERVICE_MAX} departures` : 'all departed instances'} have registered again`;
     return [`${registeredSummary}; ${departureSummary}.`];
   }
   const lines = departed.slice(0, LISTED_MAX).map((departure) => {
     const name = describeInstanceName(departure);
     return `${name} left ${describeAgo(departure.time, now)}: ${describeReason(departure)}.`;
   });
-  const isFull = serviceState.departures.length >= DEPARTURES_PER_SERVICE_MAX;
   const departedCountText = `${isFull ? 'at least ' : ''}${count(departed.length, 'other')}`;
   const nextStep = `For details and hints, run ${inlineCommand`rollcall why ${describeInstanceName(departed[0]!)}`}.`;
   return [
     `${registeredSummary}; ${departedCountText} left:`,
     ...lines,
-    ...describeOmitted(departed, now),
+    ...describeOmitted(departed, isFull, now),
     nextStep,
   ];
 }
 
-function describeOmitted(departed: readonly DepartureView[], now: number): string[] {
+function describeOmitted(
+  departed: readonly DepartureView[],
+  isFull: boolean,
+  now: number,
+): string[] {
   const omittedCount = departed.length - LISTED_MAX;
   if (omittedCount <= 0) return [];
   const oldestDepartureAge = describeAgo(departed.at(-1)!.time, now);
   return [
-    `${omittedCount} more left, the first ${oldestDepartureAge}: \`rollcall events\` shows what they have in common.`,
+    `${isFull ? 'At least ' : ''}${omittedCount} more left, the first ${isFull ? 'on record ' : ''}${oldestDepartureAge}: \`rollcall events\` shows what they have in common.`,
   ];
 }
 
@@ -575,6 +596,8 @@ export interface InstanceDetails extends InstanceName {
    */
   readonly bulkChange?: BulkChangeEvent | undefined;
   readonly record: RecordCoverage;
+  /** The recent changes of its checks, oldest first. */
+  readonly checkEvents?: readonly HealthChangeEvent[];
   /**
    * Audit entries of tokens that were revoked or replaced while the instance was registered. They
    * may explain why it timed out.
@@ -668,10 +691,11 @@ export async function fetchInstanceDetails(
     override: overrides.find((override) => override.id === id),
     host: await fetchHost(
       client,
-      knownInstance ? getHostName(knownInstance) : lastDeparture?.address,
+      knownInstance ? getHostName(knownInstance) : lastDeparture?.host || lastDeparture?.address,
     ),
     drainedHost: await fetchDrainedHost(client, knownInstance),
     departures,
+    checkEvents: await fetchCheckEvents(client, service, id),
     bulkChange: lastDeparture === undefined ? await fetchBulkChange(client, name) : undefined,
     lostTokens:
       isUnresponsive && !isTokenExpiry
@@ -728,47 +752,4 @@ function isKnown({ current, override, departures, bulkChange, suspect }: Instanc
   return [current, suspect, override, departures[0], bulkChange].some(
     (detail) => detail !== undefined,
   );
-}
-
-/**
- * Searches the members' recent events for one in which the instance left together with many others.
- * Those events cover more instances than the per-service deregistration record. Returns undefined
- * on any error, such as a missing permission, so that the rest of the explanation is still shown.
- */
-async function fetchBulkChange(
-  client: Client,
-  name: InstanceName,
-): Promise<BulkChangeEvent | undefined> {
-  const instance = describeInstanceName(name);
-  const { diagnosis } = client.admin;
-  const results = callEachMember(client, (options) => diagnosis.events({ ...options, instance }));
-  const { responses } = await results.catch(() => ({ responses: [] }));
-  return findBulkChange(responses);
-}
-
-/** Returns the latest of the bulk changes that the members report for one instance. */
-export function findBulkChange(members: readonly MemberEvents[]): BulkChangeEvent | undefined {
-  return mergeBulkChanges(members)
-    .sort((a, b) => a.time - b.time)
-    .at(-1);
-}
-
-const VERBS: Readonly<Record<BulkChangeEvent['type'], string>> = {
-  joined: 'joined',
-  lost: 'was lost',
-  left: 'left',
-  replaced: 'was replaced',
-  suspect: 'became a suspect',
-};
-
-function describeBulkChange(bulkChange: BulkChangeEvent, now: number): string[] {
-  const { type, time, until, isPartial } = bulkChange;
-  const minutes = Math.ceil(Math.max(0, now - time) / 60_000) + 1;
-  const otherCount = bulkChange.count - 1;
-  const othersText = `${isPartial ? 'at least ' : ''}${count(otherCount, 'other')}`;
-  const othersSuffix = otherCount === 0 ? '' : `, with ${othersText}${describeSpan(until - time)}`;
-  return [
-    `It ${VERBS[type] ?? type} ${describeAgo(time, now)}${othersSuffix}: ${describeCommon(bulkChange)}.`,
-    `For other events at that time, run ${inlineCommand`rollcall events --since ${minutes}m`}.`,
-  ];
 }

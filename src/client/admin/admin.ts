@@ -433,8 +433,8 @@ function createDiagnosisApi(rpc: AdminRpc): api.Diagnosis {
   return {
     async events(options = {}) {
       checkOptions('events', options);
-      const { since, instance } = options;
-      const response = await rpc.read(services.Cluster.Events, { since, instance }, options);
+      const { since, instance, find } = options;
+      const response = await rpc.read(services.Cluster.Events, { since, instance, find }, options);
       return { ...response, events: response.events.flatMap(decodeClusterEvent) };
     },
     async subscribers(options = {}) {

@@ -49,6 +49,11 @@ export interface EventsOptions extends SlowRequestsOptions {
    * instance's latest deregistration, and omits the other instances that left with it.
    */
   readonly instance?: string | undefined;
+  /**
+   * Part of the name of an instance or of a host. Bulk changes then have `matches`. The instance
+   * with exactly this ID or name also gets health events for changes that are summed with others.
+   */
+  readonly find?: string | undefined;
 }
 
 /** Options for `Diagnosis.subscribers`. */

@@ -374,6 +374,7 @@ const OPTIONS_BY_CALL = {
     ...MEMBER_CALL_OPTIONS,
     since: true,
     instance: true,
+    find: true,
   } satisfies OptionSchemaFor<api.EventsOptions>,
   slowRequests: {
     ...MEMBER_CALL_OPTIONS,

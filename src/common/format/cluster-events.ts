@@ -50,7 +50,7 @@ export interface MergedLogEvent extends LogLineEvent {
 
 /**
  * An event in which many instances joined or left at once. `survivorAttributes` counts the
- * instances with the same zone, host or version that stayed registered, where known.
+ * instances of the same services with the same zone, host or version that are still registered.
  */
 export interface AnnotatedBulkChange extends BulkChangeEvent {
   readonly survivorAttributes?: readonly CommonAttribute[];
@@ -149,22 +149,24 @@ export function mergeBulkChanges(members: readonly MemberEvents[]): BulkChangeEv
 }
 
 /**
- * Deduplicates the changes of health that several members report. Of overlapping reports for one
- * check it keeps the most recent, and then the most complete.
+ * Deduplicates the changes of health that several members report, and returns them oldest first. Of
+ * overlapping reports for one check it keeps the most recent, and then the most complete.
  */
-function mergeHealthEvents(members: readonly MemberEvents[]): HealthChangeEvent[] {
-  const reports = members.flatMap(({ events }) =>
-    events.filter((event) => event.type === 'health'),
+export function mergeHealthEvents(members: readonly MemberEvents[]): HealthChangeEvent[] {
+  const reports = members.flatMap(({ member, events }) =>
+    events.flatMap((event) => (event.type === 'health' ? { member, event } : [])),
   );
-  const distinct: HealthChangeEvent[] = [];
-  for (const report of reports.sort((a, b) => b.revision - a.revision || b.count - a.count)) {
-    const key = getHealthEventKey(report);
-    const isDuplicate = distinct.some(
-      (later) => later.firstTime <= report.time && getHealthEventKey(later) === key,
+  reports.sort(({ event: a }, { event: b }) => b.revision - a.revision || b.count - a.count);
+  const keptByCheck = new Map<string, typeof reports>();
+  const distinct = reports.filter((report) => {
+    const kept = keptByCheck.getOrInsert(getHealthEventKey(report.event), []);
+    const isDuplicate = kept.some(
+      ({ member, event }) => member !== report.member && event.firstTime <= report.event.time,
     );
-    if (!isDuplicate) distinct.push(report);
-  }
-  return distinct.reverse();
+    if (!isDuplicate) kept.push(report);
+    return !isDuplicate;
+  });
+  return distinct.map(({ event }) => event).reverse();
 }
 
 type DecisionEvent = PrimaryChangeEvent | RegionChangeEvent;
@@ -351,13 +353,16 @@ function describeHealthEvent(event: HealthChangeEvent): string {
   const { service, id, check, status, output } = event;
   const changes = `${count(event.count, 'change')}${describeSpan(event.time - event.firstTime)}`;
   const withOutput = (text: string) => (output === '' ? text : `${text}: ${toOneLine(output)}`);
-  if (id === '') return withOutput(`${service}: other checks (${changes})`);
+  if (id === '')
+    return withOutput(`${service}: other checks (${changes})${output && ', latest failure'}`);
   const repeats = event.count > 1 ? ` (${changes})` : '';
   const isPassing = status === 'passing';
   if (check === '')
     return withOutput(`${service}/${id}: maintenance ${isPassing ? 'ended' : 'began'}${repeats}`);
-  const text = `${service}/${id}: check ${check} is ${status}${repeats}`;
-  return withOutput(isPassing && output !== '' ? `${text}, after` : text);
+  const subject = `${service}/${id}: check ${check}`;
+  if (!isPassing) return withOutput(`${subject} is ${status}${repeats}`);
+  // The check may have passed, or have been removed.
+  return withOutput(`${subject} no longer fails${repeats}${output && ', after'}`);
 }
 
 function describeLogEvent({ members, text, count: times, time, until }: MergedLogEvent): string {
@@ -415,8 +420,8 @@ function describeBulkChange(bulkChange: AnnotatedBulkChange): string {
 }
 
 /**
- * Describes what the instances of a bulk change have in common, such as "all of zone b; version 4
- * (100 others stayed); expired; web 120, api 80".
+ * Describes what the instances of a bulk change have in common, such as "zone b; version 4 (100
+ * others of these services are still registered); expired; web 120, api 80".
  */
 export function describeCommon({
   commonAttributes,
@@ -426,6 +431,7 @@ export function describeCommon({
 }: AnnotatedBulkChange): string {
   const withAttribute = (attributeName: AttributeName): readonly CommonAttribute[] =>
     commonAttributes.filter((attribute) => attribute.name === attributeName);
+  const scope = withAttribute('service').length === 1 ? 'this service' : 'these services';
   const commonParts = (['zone', 'host', 'version', 'member'] as const).flatMap((attributeName) => {
     const [topValue] = withAttribute(attributeName);
     if (topValue === undefined || topValue.count * 100 < sample * COMMON_PERCENT) return [];
@@ -434,18 +440,21 @@ export function describeCommon({
     )?.count;
     const parts = [
       ...(topValue.count === sample ? [] : [`${topValue.count} of ${sample}`]),
-      ...(survivorCount ? [`${count(survivorCount, 'other')} stayed`] : []),
+      ...(survivorCount === undefined ? [] : [describeSurvivors(survivorCount, scope)]),
     ];
     const label = `${attributeName === 'member' ? 'attached through' : attributeName} ${topValue.value}`;
-    return [
-      `${survivorCount === 0 ? 'all of ' : ''}${label}${parts.length ? ` (${parts.join('; ')})` : ''}`,
-    ];
+    return [`${label}${parts.length ? ` (${parts.join('; ')})` : ''}`];
   });
   const services = instanceCount === 1 ? [] : [formatBreakdown(withAttribute('service'), sample)];
   const text = [...commonParts, formatBreakdown(withAttribute('reason'), sample), ...services]
     .filter((part) => part !== '')
     .join('; ');
   return text !== '' && sample < instanceCount ? `${text} (in a sample of ${sample})` : text;
+}
+
+function describeSurvivors(survivorCount: number, scope: string): string {
+  if (survivorCount === 0) return `no other of ${scope} stayed`;
+  return `${count(survivorCount, 'other')} of ${scope} ${survivorCount === 1 ? 'is' : 'are'} still registered`;
 }
 
 /**
@@ -481,11 +490,13 @@ const ATTRIBUTE_GETTERS = {
  * The event types in which instances leave the catalog. A replaced instance is still registered.
  */
 const DEPARTURE_TYPES = new Set(['lost', 'left']);
+const SUSPECT_DELAY_MS = 10_000;
 
 /**
- * For each event in which many instances left at once, adds how many instances with the same zone,
- * host or version stayed registered. This points to the cause: if no instance in zone b stayed, the
- * zone probably failed. Each service is read once.
+ * For each event in which many instances left at once, adds how many instances of their services
+ * with the same zone, host or version are still registered. This points to the cause: if none in
+ * zone b stayed, the zone probably failed. Each service is read once. `events` must reach to the
+ * present, because a count of 0 says nothing about an event if more instances may have left since.
  */
 export async function annotateSurvivors(
   readInstances: ReadInstances,
@@ -506,9 +517,24 @@ export async function annotateSurvivors(
         (instances) => instances !== undefined,
       );
       if (instanceLists.length < services.length) return event;
-      return { ...event, survivorAttributes: countSurvivors(event, instanceLists.flat()) };
+      const isLatest = !events.some((other) => isLaterDeparture(other, event, services));
+      const survivors = countSurvivors(event, instanceLists.flat());
+      return { ...event, survivorAttributes: survivors.filter((it) => isLatest || it.count > 0) };
     }),
   );
+}
+
+/** Returns whether `other` may have removed instances of `services` that outlasted `event`. */
+function isLaterDeparture(
+  other: TimelineEvent,
+  event: BulkChangeEvent,
+  services: readonly string[],
+): boolean {
+  if (!('commonAttributes' in other) || other.revision <= event.revision) return false;
+  // The instances that were lost in `event` are listed as suspects at about the same time.
+  const isLaterTimeout = other.type === 'suspect' && other.time > event.until + SUSPECT_DELAY_MS;
+  if (!DEPARTURE_TYPES.has(other.type) && !isLaterTimeout) return false;
+  return getAffectedServices(other)?.some((service) => services.includes(service)) ?? true;
 }
 
 function isBulkDeparture(event: TimelineEvent): event is BulkChangeEvent {

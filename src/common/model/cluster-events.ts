@@ -80,8 +80,8 @@ export interface BulkChangeEvent {
 }
 
 /**
- * A change of one health check or of an instance's maintenance mode. Changes in quick succession
- * are merged, so a flapping check is one event.
+ * A change of one health check or of an instance's maintenance mode. A failure and its recovery are
+ * two events. Further changes in quick succession are merged, so a flapping check adds only one.
  */
 export interface HealthChangeEvent {
   readonly type: 'health';

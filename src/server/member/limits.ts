@@ -207,9 +207,14 @@ export const SERVICE_HISTORY_SAMPLE_BYTES = 100;
 export const SERVICE_HISTORY_SAMPLES_MAX = 8;
 /**
  * Maximum number of health events that a member retains. They are stored apart from other events,
- * and fill at most half of a page of the web UI.
+ * so that they evict none. A failure and its recovery are two.
  */
-export const HEALTH_EVENTS_MAX = 100;
+export const HEALTH_EVENTS_MAX = 300;
+/**
+ * Maximum number of changes that a member retains for searches, among those that it has summed into
+ * one event. It covers the failure and the recovery of 2,500 instances, in about 2 MB.
+ */
+export const SUMMED_HEALTH_CHANGES_MAX = 5_000;
 /** Maximum number of changes of primaries that a member retains: those of some dozen failovers. */
 export const PRIMARY_EVENTS_MAX = 100;
 /** Maximum number of recent failovers and changes of region links that a member retains. */

@@ -63,7 +63,7 @@ test(
         '$1:',
       ),
     ).toMatchInlineSnapshot(
-      `"60 instances: all of zone b; attached through <member>; closed; web 40, api 20"`,
+      `"60 instances: zone b (no other of these services stayed); attached through <member>; closed; web 40, api 20"`,
     );
 
     await cluster.killAll();

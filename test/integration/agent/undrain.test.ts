@@ -44,3 +44,34 @@ test('an undrain waits neither for a TTL check, nor for the checks of a static i
     expect(await readStates()).toEqual(['UP', 'UP', 'UP']);
   }
 });
+
+test('the failure that led to a drain stays in `events` and `why` after the undrain', async () => {
+  const { client, server, read, register, run, cli } = await setUp();
+  await register();
+  const cycle = async (status: number, reasons: string[]) => {
+    await client.admin.drain('web', 'a');
+    server.status = status;
+    await client.admin.undrain('web', 'a');
+    await expect.poll(() => read().then((it) => it?.reasons ?? []), WAIT).toEqual(reasons);
+  };
+  await cycle(503, ['check_failed']);
+  await cycle(200, []);
+  await cycle(200, []);
+  for (const line of ['events -o wide', 'why web/a', 'why web']) {
+    cli.printed = '';
+    await run(line);
+    expect(cli.printed).toMatch(/critical.*503/);
+    expect(cli.printed).not.toContain('no result');
+  }
+});
+
+test('`undrain` of several instances skips one whose drain has ended, but not an unknown one', async () => {
+  const { client, register, run, cli } = await setUp();
+  await register();
+  await client.admin.drain('web', 'a');
+  await expect(run('undrain web/a web/typo')).rejects.toThrow(/typo/);
+  expect(await client.admin.overrides()).toHaveLength(1);
+  await run('undrain web/b web/a');
+  expect(cli.printed).toMatch(/web\/b has no drain of its own.*web\/a undrained/s);
+  expect(await client.admin.overrides()).toEqual([]);
+});

@@ -293,12 +293,14 @@ describe('operators', () => {
     );
   });
 
-  test('a check that changes 100 times is one event', async () => {
+  test('a check that changes 100 times is three events', async () => {
     const registration = await register('flapping', [PASSING]);
     for (let i = 0; i < 100; i++) await registration.reportCheck(i % 2 === 0 ? FAILING : PASSING);
     const events: { service?: string }[] = JSON.parse(await fixture.rollcall('events -o json'));
     expect(events.filter(({ service }) => service === 'flapping')).toMatchObject([
-      { type: 'health', id: 'a', check: 'db', status: 'passing', count: 100, output: OUTPUT },
+      { status: 'critical', count: 1 },
+      { status: 'passing', count: 1 },
+      { type: 'health', id: 'a', check: 'db', status: 'passing', count: 98, output: OUTPUT },
     ]);
   });
 

@@ -168,6 +168,7 @@ export function toStatusJson(
 function printStatus(
   { reference, members }: ClusterStatus,
   {
+    servicesError,
     unhealthy = [],
     rollouts = [],
     versions,
@@ -182,6 +183,8 @@ function printStatus(
 ): void {
   printLine(`quorum      ${describeQuorum({ reference, members })}`);
   printLine(`failures    ${describeFailures(reference, members)}`);
+  // Otherwise the absence of the next lines would say that all services are healthy.
+  if (servicesError !== undefined) printLine(`unhealthy   unknown: ${printable(servicesError)}`);
   for (const [i, line] of describeUnhealthy(unhealthy).entries())
     printLine(`${i === 0 ? 'unhealthy' : '         '}   ${paint('red', line)}`);
   for (const [i, line] of describeUnservedGroups(unservedGroups).entries())

@@ -141,7 +141,8 @@ export class RecentEvents implements ServiceIndex {
   /**
    * Returns the events that lasted until `from` (milliseconds since the Unix epoch) or later. If
    * `instance` is given, returns only the bulk change in which it last left. With `find`, bulk
-   * changes list the instances whose name or host contains it.
+   * changes list the instances whose name or host contains it, and the instance with that name gets
+   * health events even for changes that are summed with others.
    */
   timeline(from: number, instance = '', find = ''): RecentEventList {
     if (instance !== '') {
@@ -155,7 +156,7 @@ export class RecentEvents implements ServiceIndex {
         const matches = matchesByNumber.get(number);
         return matches === undefined ? event : { ...event, matches };
       }),
-      ...this.#healthEvents.since(from),
+      ...this.#healthEvents.since(from, find.toLowerCase()),
       ...this.#primaryEvents.since(from),
       ...this.#regionEvents.since(from),
       ...[...this.#leaders].filter(({ time }) => time >= from),

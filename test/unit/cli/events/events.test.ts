@@ -218,7 +218,7 @@ describe('event descriptions', () => {
     );
   });
 
-  it('an event for many lost instances says "all of zone b" when no instance in that zone is still registered', async () => {
+  it('an event for many lost instances says for each attribute whether instances of the same services have stayed', async () => {
     const commonAttributes = [
       ...BULK_LOSS.commonAttributes,
       { name: 'version', value: '4', count: 200 } as const,
@@ -245,9 +245,23 @@ describe('event descriptions', () => {
     ];
     const annotatedEvents = await annotateSurvivors(instances, events);
     expect(describeEvent(annotatedEvents[0]!)).toMatchInlineSnapshot(
-      `"200 instances within 8s: all of zone b; version 4 (3 others stayed); attached through r1 (187 of 200); expired; web 150, api 50"`,
+      `"200 instances within 8s: zone b (no other of these services stayed); version 4 (3 others of these services are still registered); attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
     expect(queriedServices).toEqual(['web', 'api']);
+  });
+
+  it.each([
+    ['web', false],
+    ['mail', true],
+  ])('after later departures from %s, an event says that none stayed: %s', async (value, says) => {
+    const later = {
+      ...BULK_LOSS,
+      type: 'left',
+      revision: asRevision(990),
+      commonAttributes: [{ name: 'service', value, count: 200 }],
+    } as const;
+    const [first] = await annotateSurvivors(async () => [], [BULK_LOSS, later]);
+    expect(describeEvent(first!).includes('stayed')).toBe(says);
   });
 
   it('an event for many lost instances omits how many stayed registered if the user may not read the affected services', async () => {

@@ -50,8 +50,15 @@ test('lists only the ten most recent of many departures and points to `rollcall 
   expect(lines[1]).toMatch(/^web\/i49 /);
   expect(lines.slice(11)).toMatchInlineSnapshot(`
     [
-      "40 more left, the first 1m30s ago (14:04:01): \`rollcall events\` shows what they have in common.",
+      "At least 40 more left, the first on record 1m30s ago (14:04:01): \`rollcall events\` shows what they have in common.",
       "For details and hints, run \`rollcall why web/i49\`.",
     ]
   `);
+});
+
+test('does not claim that all instances have returned if older departures are no longer recorded', () => {
+  const departures = Array.from({ length: 50 }, () => departure({ id: 'a' }));
+  expect(describeDeparted({ ...withRegistered('a'), departures }, NOW)).toEqual([
+    '1 instance of web is registered; the instances of the last 50 departures have registered again.',
+  ]);
 });

@@ -4,12 +4,9 @@
  */
 
 import { describe, expect, it } from 'vitest';
-import {
-  describeWhy,
-  findBulkChange,
-  type InstanceDetails,
-} from '../../../../src/cli/commands/why.js';
+import { describeWhy, type InstanceDetails } from '../../../../src/cli/commands/why.js';
 import { findLostTokens } from '../../../../src/cli/explain-authentication.js';
+import { findBulkChange } from '../../../../src/cli/explain-bulk-departure.js';
 import type { AuditView, BulkChangeEvent, DepartureView } from '../../../../src/client/index.js';
 import { getDepartureHint } from '../../../../src/common/format/deregistration-reasons.js';
 import { describeTraffic } from '../../../../src/common/format/traffic-reasons.js';
@@ -364,5 +361,83 @@ describe('an instance that was lost together with many others, and has no indivi
     });
     expect(findBulkChange(responses)).toEqual(bulkChange);
     expect(findBulkChange(responses.slice(3))).toBeUndefined();
+  });
+});
+
+describe('a cause that is no longer current', () => {
+  const current = registeredSince(NOW - 1_000, 5320)!;
+  const explain = (fields: Partial<InstanceDetails>) =>
+    describeWhy(makeWhyInput({ current, ...fields }), NOW).join('\n');
+  const withCheck = (fields: object) => {
+    const check = {
+      id: 'db',
+      kind: 'http',
+      status: 'critical',
+      output: '503',
+      since: NOW - 5_000,
+    } as const;
+    const checks = [{ ...check, ...fields }];
+    return { ...current, instance: { ...current.instance, state: 'DOWN', checks } } as const;
+  };
+  const change = (status: 'critical' | 'passing', ageMs: number, count = 1) => {
+    const times = { time: NOW - ageMs, firstTime: NOW - ageMs * count };
+    const check = { service: 'web', id: 'a', check: 'db', status, output: '503' };
+    return {
+      type: 'health',
+      ...times,
+      revision: asRevision(1e6 - ageMs),
+      count,
+      ...check,
+    } as const;
+  };
+
+  it('a failure that has ended is listed once, with its time and its output', () => {
+    const text = explain({ checkEvents: [change('critical', 60_000), change('passing', 20_000)] });
+    expect(text.match(/The check.*/g)).toEqual([
+      'The check "db" of web/a got status critical 1m ago (14:04:31), and recovered 40s later: 503',
+    ]);
+  });
+
+  it('a recovery without a recorded failure, and a flapping check, are dated', () => {
+    const text = explain({
+      checkEvents: [change('passing', 90_000), change('passing', 10_000, 4)],
+    });
+    expect(text).toMatch(
+      /had failed until 1m30s ago.*\n.*changed 4 times from 40s ago.* until 10s/,
+    );
+  });
+
+  it('a failure that lasts is not also listed as past, and its output is marked as old', () => {
+    const text = explain({ current: withCheck({}), checkEvents: [change('critical', 5_000)] });
+    expect(text.match(/.*503/g)).toEqual([
+      'Its http check "db" has had status critical for 5s. Its output at the last change was: 503',
+    ]);
+  });
+
+  it('an instance that awaits a result is not described as failing', () => {
+    expect(explain({ current: withCheck({ pending: true }) })).not.toContain('failing for');
+  });
+
+  it('flapping that has stopped is in the past tense, and gets no hint', () => {
+    const departures = [50, 49, 48].map((minutes) => departure({ time: NOW - minutes * 60_000 }));
+    expect(explain({ departures })).toContain('It was flapping until 48m ago');
+    expect(explain({ departures })).not.toContain('Hint');
+  });
+
+  it('the count of flaps is a minimum if the record does not cover the hour', () => {
+    const departures = Array.from({ length: 50 }, () => departure());
+    expect(explain({ departures })).toContain('left at least 50 times');
+  });
+
+  it('a takeover of yesterday does not suggest that two processes use the ID', () => {
+    const departures = [departure({ reason: 'replaced', time: NOW - 86_400_000 })];
+    expect(explain({ departures })).not.toContain('two processes');
+  });
+
+  it('a revoked token is not blamed once the instance has registered again', () => {
+    const lostTokens = [
+      { subject: 'token web removed', revision: 5_000, actor: 'ann' } as AuditView,
+    ];
+    expect(explain({ departures: [departure()], lostTokens })).not.toContain('token');
   });
 });
