@@ -149,7 +149,10 @@ export async function printImpacts(
     const current = dryRun ? undefined : await client.admin.previewDrain({ service, ids: [] });
     // A deregistered instance may already be back.
     const remaining = Math.min(impact.remaining, current?.impacts[0]?.up ?? impact.remaining);
-    printText(describeImpact({ ...impact, remaining }));
+    const { withoutTraffic } = current?.impacts[0] ?? impact;
+    printText(
+      describeImpact({ ...impact, remaining, withoutTraffic: Math.min(withoutTraffic, remaining) }),
+    );
   }
 }
 
@@ -162,8 +165,9 @@ export async function waitUntilNotified(waitMs: number): Promise<void> {
 
 /** Formats an impact, for example "web: 2 of 3 remain UP; 14 subscribers". */
 export function describeImpact(impact: Impact): string {
-  const { service, up, remaining, subscribers } = impact;
-  const remainingText = up === 0 ? 'none was UP' : `${remaining} of ${up} remain UP`;
+  const { service, up, remaining, withoutTraffic, subscribers } = impact;
+  const trafficText = withoutTraffic > 0 ? `, ${withoutTraffic} of them without traffic` : '';
+  const remainingText = up === 0 ? 'none was UP' : `${remaining} of ${up} remain UP${trafficText}`;
   const waitText = impact.drainWaitCause ? `; drain wait ${describeDrainWait(impact)}` : '';
   return `${service}: ${remainingText}; ${count(subscribers, 'subscriber')}${waitText}`;
 }

@@ -17,6 +17,7 @@ import { EventsPage } from './pages/events-page.js';
 import { issueCount, OverviewPage } from './pages/overview-page.js';
 import { ServicesPage } from './pages/services/service-list-page.js';
 import { buildHref, currentRoute, type Page } from './router.js';
+import { useScrollPosition } from './scroll-position.js';
 
 const ClusterPage = lazy(async () => (await import('./pages/cluster-page.js')).ClusterPage);
 const DocsPage = lazy(async () => (await import('./pages/docs-page.js')).DocsPage);
@@ -57,11 +58,7 @@ export function App() {
       issueCountPrefix + [pageTitle, cluster, 'Rollcall'].filter(Boolean).join(' · ');
     showIcon(issueTotal > 0);
   }, [routePath, customTitle, cluster, issueTotal]);
-  // Scroll to the top when the route or the page of a list changes, but not when the current view updates.
-  useLayoutEffect(
-    () => scrollTo(0, 0),
-    [routePath, query.from, query.before, query.after, query.list],
-  );
+  useScrollPosition([routePath, query.from, query.before, query.after, query.list].join());
   useFocusOnNavigation(routePath);
   // Without a leader, the member serves its last known state, which may be stale.
   const isStale = frame.value !== undefined && !(isLive.value && frame.value.leaderlessSince === 0);

@@ -5,6 +5,7 @@
  */
 import { computed, signal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
+import { leaveHistoryEntry } from './scroll-position.js';
 
 const PAGES = [
   'overview',
@@ -77,7 +78,10 @@ addEventListener('hashchange', () => {
   // Every write goes to the route's namespace. A reload ensures that no open dialog, Undo button or
   // cached view of one namespace acts on another.
   else if (getNamespace(location.hash) !== getNamespace(hash.peek())) location.reload();
-  else hash.value = location.hash;
+  else {
+    leaveHistoryEntry();
+    hash.value = location.hash;
+  }
 });
 
 /** The question that the user must confirm before leaving the current route, if there is one. */
@@ -104,7 +108,7 @@ export function useLeaveWarning(warning: string | undefined): void {
 
 /** Sets the route before the first render, without the reload that a namespace change causes. */
 export function setInitialRoute(href: string): void {
-  history.replaceState(null, '', location.pathname + href);
+  history.replaceState(history.state, '', location.pathname + href);
   hash.value = location.hash;
 }
 
@@ -132,6 +136,6 @@ export function navigate(href: string, { replace = false } = {}): void {
     location.hash = href;
     return;
   }
-  history.replaceState(null, '', href);
+  history.replaceState(history.state, '', href);
   hash.value = href;
 }

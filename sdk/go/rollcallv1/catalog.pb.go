@@ -2571,9 +2571,11 @@ type DrainImpact struct {
 	// Number of healthy instances after the drain.
 	Remaining uint32 `protobuf:"varint,3,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	// Why the drain needs `force`, or empty if it does not.
-	Warning       string `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warning string `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`
+	// How many of `remaining` receive no traffic, such as those of an idle version or with weight 0.
+	WithoutTraffic uint32 `protobuf:"varint,5,opt,name=without_traffic,json=withoutTraffic,proto3" json:"without_traffic,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DrainImpact) Reset() {
@@ -2632,6 +2634,13 @@ func (x *DrainImpact) GetWarning() string {
 		return x.Warning
 	}
 	return ""
+}
+
+func (x *DrainImpact) GetWithoutTraffic() uint32 {
+	if x != nil {
+		return x.WithoutTraffic
+	}
+	return 0
 }
 
 type PreviewDrainResponse struct {
@@ -7876,12 +7885,13 @@ const file_rollcall_v1_catalog_proto_rawDesc = "" +
 	"\aservice\x18\x02 \x01(\tR\aservice\x12\x10\n" +
 	"\x03ids\x18\x03 \x03(\tR\x03ids\x12:\n" +
 	"\vconsistency\x18\x04 \x01(\x0e2\x18.rollcall.v1.ConsistencyR\vconsistency\x12!\n" +
-	"\fmin_revision\x18\x05 \x01(\x04R\vminRevision\"o\n" +
+	"\fmin_revision\x18\x05 \x01(\x04R\vminRevision\"\x98\x01\n" +
 	"\vDrainImpact\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x0e\n" +
 	"\x02up\x18\x02 \x01(\rR\x02up\x12\x1c\n" +
 	"\tremaining\x18\x03 \x01(\rR\tremaining\x12\x18\n" +
-	"\awarning\x18\x04 \x01(\tR\awarning\"z\n" +
+	"\awarning\x18\x04 \x01(\tR\awarning\x12'\n" +
+	"\x0fwithout_traffic\x18\x05 \x01(\rR\x0ewithoutTraffic\"z\n" +
 	"\x14PreviewDrainResponse\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x122\n" +
 	"\aimpacts\x18\x02 \x03(\v2\x18.rollcall.v1.DrainImpactR\aimpacts\x12\x1a\n" +

@@ -81,6 +81,22 @@ export function listReleaseChanges(before: ReleaseStatus, after: ReleaseStatus):
   ];
 }
 
+/**
+ * Returns what an audit entry with the action `settings` has changed, which only the names in its
+ * `changes` tell. A change of the split without an actor is a step of a rollout.
+ */
+export function classifySettingsEntry({
+  actor,
+  changes = '',
+}: {
+  readonly actor: string;
+  readonly changes?: string | undefined;
+}): 'settings' | 'rollout' | 'split' {
+  if (/^(?:rollout |steps: |verification: )/.test(changes)) return 'rollout';
+  if (!/^(?:split |old version: )/.test(changes)) return 'settings';
+  return actor === '' || changes.includes('; rollout ') ? 'rollout' : 'split';
+}
+
 export function listSettingsChanges(
   before: ServiceSettings,
   after: ServiceSettings,

@@ -593,6 +593,8 @@ export interface DrainImpact {
   readonly remaining: number;
   /** Why the drain needs `force`, or empty if it does not. */
   readonly warning: string;
+  /** How many of `remaining` receive no traffic, such as those of an idle version or with weight 0. */
+  readonly withoutTraffic: number;
 }
 
 export interface PreviewDrainResponse {

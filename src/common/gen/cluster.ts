@@ -354,7 +354,10 @@ export interface EventsRequest {
    * instance's latest deregistration, and omits the other instances that left with it.
    */
   readonly instance: string;
-  /** Part of the name of an instance or of a host. If set, bulk changes have `matches`. */
+  /**
+   * Part of the name of an instance or of a host. If set, bulk changes have `matches`. The instance
+   * with exactly this ID or name also gets health events for changes that are summed with others.
+   */
   readonly find: string;
 }
 
@@ -403,8 +406,8 @@ export interface BulkChangeEvent {
 }
 
 /**
- * A change of one health check or of an instance's maintenance mode. Changes in quick succession
- * are merged, and the time of the ClusterEvent is that of the latest one.
+ * A change of one health check or of an instance's maintenance mode. The repetitions of a flapping
+ * check are merged, and the time of the ClusterEvent is that of the latest one.
  */
 export interface HealthChangeEvent {
   /** Time of the first merged change, in Unix milliseconds. */

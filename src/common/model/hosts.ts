@@ -45,6 +45,8 @@ export interface DrainImpact {
   readonly up: number;
   /** Number of healthy instances after the drain. */
   readonly remaining: number;
+  /** How many of `remaining` receive no traffic, such as those of an idle version or with weight 0. */
+  readonly withoutTraffic: number;
   /** Why the drain needs `force`, or an empty string if it does not. */
   readonly warning: string;
 }

@@ -128,12 +128,12 @@ export interface EventRow {
   readonly id: string;
   readonly time: number;
   /**
-   * The event kind, as in `rollcall events`. Instance events: joined, lost, left, replaced,
+   * The label of the event's kind. Instance events: joined, lost, left, replaced,
    * suspect. Member events: leader, start, warning, error. Operator actions: drain, undrain,
    * deregister, revoke, settings, change (of a value), delete, access and others.
    */
   readonly kind: string;
-  /** A summary of the event, such as "3 instances: all of host7; disconnected; web". */
+  /** A summary of the event, such as "3 instances: host host7; disconnected; web". */
   readonly text: string;
   /** The actor of an operator action. Empty for automatic events. */
   readonly actor: string;
@@ -283,8 +283,16 @@ export interface InstanceGroup extends PagePosition {
   /** These two counts ignore the filters. */
   readonly instances: number;
   readonly up: number;
-  /** The instances that match the filters and have no override. */
+  /** The instances that match the filters and have no override. Empty if `isFilterInexact`. */
   readonly drainableIds: readonly string[];
+  /** The same for those that have a drain of their own. */
+  readonly drainedIds: readonly string[];
+}
+
+/** The drain or block of an instance ID, which need not be registered. */
+export interface OverrideRow {
+  readonly id: string;
+  readonly override: Override;
 }
 
 export interface DepartedInstanceRow {
@@ -344,8 +352,14 @@ export interface ServicePageView extends WithViewMetadata, PagePosition {
   readonly groups?: readonly InstanceGroup[];
   /** With `names=true`: the matching instances of all pages. */
   readonly names?: readonly Pick<Instance, 'id' | 'url'>[];
+  /** With `names=true`: all drains of the service's instance IDs, without those of hosts. */
+  readonly drains?: readonly OverrideRow[];
+  /** The drained IDs that match the filters. Without a filter, also those that are not registered. */
+  readonly drainedIds?: readonly string[];
+  /** Set if a word of `find` matches only parts of values, so that it selects no targets. */
+  readonly isFilterInexact?: true;
   /** The first 200 blocked IDs, and the number of all. */
-  readonly blocks: readonly { readonly id: string; readonly override: Override }[];
+  readonly blocks: readonly OverrideRow[];
   readonly totalBlocks: number;
   /** Present if an instance has the primary tag. */
   readonly primary?: PrimarySummary;

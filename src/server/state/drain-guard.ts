@@ -6,7 +6,7 @@ import {
   type ServiceDrain,
 } from '../../common/catalog/capacity-guard.js';
 import { withFailover } from '../../common/catalog/region-view.js';
-import { isCapacity } from '../../common/catalog/routing.js';
+import { isCapacity, route } from '../../common/catalog/routing.js';
 import { getVersionPolicy } from '../../common/catalog/version-policy.js';
 import { decodeInstance } from '../../common/codec/instance.js';
 import { decodeServiceNode } from '../../common/codec/service-node.js';
@@ -83,7 +83,9 @@ export function computeImpact(
   const remaining = others.filter(isCapacity).length;
   const up = remaining + drain.drained.filter(isCapacity).length;
   const warning = findCapacityLoss({ ...drain, others }) ?? '';
-  return { service: drain.service, up, remaining, warning };
+  const endpoints = drain.failover?.after ? [] : route(others, drain.versions).endpoints;
+  const withoutTraffic = remaining - endpoints.filter(isCapacity).length;
+  return { service: drain.service, up, remaining, withoutTraffic, warning };
 }
 
 function toServiceDrain(

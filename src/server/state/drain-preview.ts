@@ -19,7 +19,7 @@ export function previewDrain(
     const name = qualifyName(root, service);
     const node = state.nodes.get(servicePath(name));
     const nodes = ids.flatMap((id) => state.nodes.get(instancePath(name, id)) ?? []);
-    const none = { service, up: 0, remaining: 0, warning: '' };
+    const none = { service, up: 0, remaining: 0, withoutTraffic: 0, warning: '' };
     return { host, impacts: [node === undefined ? none : computeImpact(state, node, nodes)] };
   }
   const body = { kind: 'drainHost', host, until: 0, force: false, ...NO_AUTHOR } as const;

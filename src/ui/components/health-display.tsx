@@ -5,6 +5,7 @@
 
 import { describeStates } from '../../common/format/instance-counts.js';
 import { describeLatency } from '../../common/format/units.js';
+import { CALL_REPORT_MS } from '../../common/model/limits.js';
 import type {
   CallStatsSummary,
   InstanceStateCounts,
@@ -76,8 +77,8 @@ export function CallStatsPanel({ calls, unreachableMembers }: CallStatsProps) {
     if (missingNotice) return missingNotice;
     return (
       <p class="faint">
-        No caller reports call statistics. Callers that use the SDK's <code>run</code> report them
-        automatically.
+        No calls were reported in the last minute. Callers that use the SDK's <code>run</code>{' '}
+        report theirs every {CALL_REPORT_MS / 1_000} s.
       </p>
     );
   }

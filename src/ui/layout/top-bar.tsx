@@ -74,7 +74,7 @@ function Search() {
   }, []);
   const { page, query } = currentRoute.value;
   const search = (text: string) => {
-    if (page === 'find') updateQuery({ text });
+    if (page === 'find') updateQuery({ text, list: '', from: '' });
     else if (text !== '') navigate(buildHref('find', [], { text }));
   };
   return (

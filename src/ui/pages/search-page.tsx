@@ -173,11 +173,11 @@ interface ResultsProps {
 function Results({ title, list, page, children }: ResultsProps) {
   const { text, list: selectedList } = currentRoute.value.query;
   const { rows, matching } = page;
-  if (matching === 0 || (selectedList && selectedList !== list)) return null;
+  if (selectedList ? selectedList !== list : matching === 0) return null;
   return (
     <section>
       <h2>{title}</h2>
-      {children}
+      {matching === 0 ? <p class="faint">None matches.</p> : children}
       {selectedList && <Pager position={page} />}
       {!selectedList && matching > rows.length && (
         <MoreLink

@@ -25,6 +25,7 @@ describe('impact of an operator action', () => {
     service: 'web',
     up: 3,
     remaining: 2,
+    withoutTraffic: 0,
     warning: '',
     subscribers: 14,
     drainWaitMs: 250,
@@ -35,6 +36,7 @@ describe('impact of an operator action', () => {
     expect(describeImpact({ ...impact, subscribers: 1 })).toMatchInlineSnapshot(
       `"web: 2 of 3 remain UP; 1 subscriber"`,
     );
+    expect(describeImpact({ ...impact, withoutTraffic: 1 })).toContain('1 of them without traffic');
     expect(describeImpact({ ...impact, up: 0, remaining: 0 })).toMatchInlineSnapshot(
       `"web: none was UP; 14 subscribers"`,
     );

@@ -23,3 +23,19 @@ test.each([
   });
   expect(row.isRecovery).toBe(isRecovery);
 });
+
+test.each([
+  ['hostDrain', '', 'ann', 'host drain'],
+  ['overrideExpired', '', 'ann', 'override expired'],
+  ['settings', 'policy: p2c → random', 'ann', 'settings'],
+  ['settings', 'split version=8: none → 5 %', 'ann', 'split'],
+  ['settings', 'split version=8: 5 % → 25 %', '', 'rollout'],
+  ['settings', 'rollout version=8: running → paused', 'ann', 'rollout'],
+] as const)(
+  'the action %s with changes "%s" by "%s" is labeled %s',
+  (action, changes, actor, kind) => {
+    const entry = { action, changes, actor, subject: 'web', reason: '', revision: 1, time: 1 };
+    const row = toEventRow({ type: 'audit', time: 1, entry });
+    expect([row.kind, row.route.includes('tab=settings')]).toEqual([kind, kind === 'settings']);
+  },
+);

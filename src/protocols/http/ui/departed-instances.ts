@@ -9,7 +9,7 @@ import { asSentence } from '../../../common/format/sentence-case.js';
 import type { Departure } from '../../../common/model/audit-records.js';
 import { isLoss } from '../../../common/model/cluster-events.js';
 import type { Instance } from '../../../common/model/instance.js';
-import type { DepartedInstanceRow, ServicePageView } from '../../../common/model/ui-views.js';
+import type { DepartedInstanceRow, OverrideRow } from '../../../common/model/ui-views.js';
 import type { ViewDataSource } from './data-source.js';
 
 /**
@@ -34,17 +34,16 @@ export async function listDepartures(
   });
 }
 
-/** Returns the IDs of the service that an operator has blocked from registering. */
-export async function listBlocks(
+/** Returns the drains and blocks of the service's instance IDs. */
+export async function listOverrides(
   source: ViewDataSource,
   service: string,
-): Promise<ServicePageView['blocks']> {
-  const blocks: ServicePageView['blocks'][number][] = [];
+): Promise<OverrideRow[]> {
+  const rows: OverrideRow[] = [];
   for (let after = ''; ;) {
     const page = await source.read({ type: 'overrides', service, after, limit: 0 }, 'overrides');
-    for (const { id, override } of page.overrides)
-      if (override.action === 'block') blocks.push({ id, override });
-    if (!page.more) return blocks;
+    for (const { id, override } of page.overrides) rows.push({ id, override });
+    if (!page.more) return rows;
     after = `${service}/${page.overrides.at(-1)!.id}`;
   }
 }

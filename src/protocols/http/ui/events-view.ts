@@ -1,5 +1,6 @@
 /** Builds the web UI's list of recent events, worded as in `rollcall events`. */
 
+import { classifySettingsEntry } from '../../../common/catalog/settings-changes.js';
 import {
   annotateSurvivors,
   describeAuditSubject,
@@ -113,7 +114,7 @@ function getLastOccurrence(event: TimelineEvent): number {
 
 export function toEventRow(event: TimelineEvent): EventRow {
   const time = getLastOccurrence(event);
-  const kind = getEventKind(event);
+  const kind = getEventLabel(event);
   const [actor, reason] =
     event.type === 'audit' ? [event.entry.actor, event.entry.reason] : ['', ''];
   const text =
@@ -134,12 +135,23 @@ export function toEventRow(event: TimelineEvent): EventRow {
   return isRecovery ? { ...row, isRecovery } : row;
 }
 
+/** Returns the event's kind in words, such as "host drain" for the action `hostDrain`. */
+function getEventLabel(event: TimelineEvent): string {
+  if (event.type === 'audit' && event.entry.action === 'settings')
+    return classifySettingsEntry(event.entry);
+  return getEventKind(event).replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+}
+
 function getEventKey(event: TimelineEvent): string {
   const { type, time } = event;
   if (type === 'audit')
     return `act ${event.entry.revision} ${event.entry.action} ${event.entry.subject}`;
   if (type === 'start') return `start ${time} ${event.member}`;
-  if (type === 'health') return `health ${event.firstTime} ${getHealthEventKey(event)}`;
+  if (type === 'health') {
+    // Several events of a check can begin in one millisecond, and a merge changes the revision.
+    const detail = event.count === 1 ? event.revision : event.output;
+    return `health ${event.firstTime} ${getHealthEventKey(event)} ${detail}`;
+  }
   if (type === 'primary' || type === 'region') return getDecisionKey(event);
   if (type === 'log') return `log ${time} ${event.event}`;
   return type === 'leader' ? `leader ${event.term} ${time}` : `${type} ${event.revision}`;
@@ -164,7 +176,8 @@ function getEventRoute(event: TimelineEvent): string {
       return toServiceRoute(subject.split('/')[0]!);
     if (action === 'hostRemove') return 'hosts';
     if (HOST_ACTIONS.has(action)) return `hosts/${encodeURIComponent(subject)}`;
-    if (action === 'settings') return `${toServiceRoute(subject)}?tab=settings`;
+    if (action === 'settings')
+      return toServiceRoute(subject) + (getEventLabel(event) === 'settings' ? '?tab=settings' : '');
     return NODE_ACTIONS.has(action) ? toNodeRoute(subject) : 'cluster';
   }
   if (event.type === 'leader' || event.type === 'log' || event.type === 'start') return 'cluster';

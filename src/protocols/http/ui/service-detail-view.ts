@@ -18,8 +18,8 @@ import { validateServiceName } from '../../api/catalog-operations.js';
 import { UI_ROWS_MAX } from '../limits.js';
 import { getFailingSince, getRecentCallStats, type RecentCallStats } from './call-stats.js';
 import type { ViewDataSource } from './data-source.js';
-import { listBlocks, listDepartures, RECENT_WINDOW_MS } from './departed-instances.js';
-import { type InstanceList, listInstances } from './instance-list.js';
+import { listDepartures, listOverrides, RECENT_WINDOW_MS } from './departed-instances.js';
+import { type InstanceList, isFiltered, listInstances } from './instance-list.js';
 import { summarizePrimary } from './primary-view.js';
 import type { Query } from './query-params.js';
 import { buildRegionsPanel } from './region-views.js';
@@ -37,15 +37,17 @@ export async function buildServiceView(
   const validationError = validateServiceName(name);
   if (validationError !== undefined) throw validationError;
   const { service } = await source.read({ type: 'service', service: name }, 'service');
-  const [serviceState, calls, allCalls, departures, blocks, subscribers] = await Promise.all([
+  const [serviceState, calls, allCalls, departures, overrides, subscribers] = await Promise.all([
     source.getServiceState(name),
     getRecentCallStats(source, name),
     getRecentCallStats(source),
     listDepartures(source, name, source.time - RECENT_WINDOW_MS),
-    listBlocks(source, name),
+    listOverrides(source, name),
     buildSubscribers(source, name, { withLinks: query.links === 'true' }),
   ]);
-  if (!service.exists && departures.length === 0 && blocks.length === 0)
+  const blocks = overrides.filter(({ override }) => override.action === 'block');
+  const drains = overrides.filter(({ override }) => override.action === 'drain');
+  if (!service.exists && departures.length === 0 && overrides.length === 0)
     throw new RollcallError('NO_NODE', `service ${name} not found`);
   const list = listInstances(serviceState.instances, query);
   const serviceCalls = allCalls.byName.get(name);
@@ -58,7 +60,12 @@ export async function buildServiceView(
   return {
     service: { ...row, since, ...(serviceCalls && { calls: serviceCalls }) },
     ...(await buildInstanceTable(source, name, list, calls)),
-    ...(query.names === 'true' && { names: list.matches.map(({ id, url }) => ({ id, url })) }),
+    ...(query.names === 'true' && {
+      names: list.matches.map(({ id, url }) => ({ id, url })),
+      drains,
+    }),
+    drainedIds: isFiltered(query) ? list.drainedIds : drains.map(({ id }) => id),
+    ...(!list.isExact && { isFilterInexact: true }),
     blocks: blocks.slice(0, UI_ROWS_MAX),
     totalBlocks: blocks.length,
     callsUnreachableMembers: allCalls.unreachableMembers,

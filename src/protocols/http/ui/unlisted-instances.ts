@@ -18,7 +18,7 @@ export async function explainUnlisted(
 ): Promise<ListPage<string>> {
   const suspects = await listUnservedSuspects(source, service);
   const { instances } = await source.getServiceState(service, ALL_REGIONS);
-  const isMatch = createFilter(query);
+  const { isMatch } = createFilter([...suspects, ...instances], query);
   const listIds = (list: readonly Instance[]) =>
     list
       .filter(isMatch)

@@ -113,6 +113,8 @@ function ImpactTable({ impacts }: { readonly impacts: readonly DrainImpact[] }) 
             <td class="number">{formatInteger(impact.up)}</td>
             <td class={impact.warning !== '' ? 'number bad' : 'number'}>
               {formatInteger(impact.remaining)}
+              {impact.withoutTraffic > 0 &&
+                ` (${formatInteger(impact.withoutTraffic)} without traffic)`}
             </td>
           </tr>
         ))}

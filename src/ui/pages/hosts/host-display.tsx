@@ -23,10 +23,11 @@ export function HostIcon({ host }: { readonly host: HostRow }) {
 }
 
 /** Formats a host's instance counts, such as "2 of 3 UP". */
-export function formatHostState({ state, up, instances }: HostRow): string {
+export function formatHostState({ state, up, instances, drain }: HostRow): string {
   if (instances === 0) return state === 'DRAINING' ? 'drained, no instances' : 'no instances';
   if (state === 'DRAINING') return `${formatInteger(instances)} DRAINING`;
-  return `${formatInteger(up)} of ${formatInteger(instances)} UP`;
+  // A drain need not cover every service of its host.
+  return `${drain ? 'drained, ' : ''}${formatInteger(up)} of ${formatInteger(instances)} UP`;
 }
 
 export function AgentStatus({ host: { agents } }: { readonly host: HostRow }) {

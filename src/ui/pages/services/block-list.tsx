@@ -1,9 +1,9 @@
 /** The blocked IDs of a service. They have no instance, so the instance table cannot list them. */
 import type { ServicePageView } from '../../../common/model/ui-views.js';
-import { liftOverrides } from '../../components/actions.js';
 import { formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { OverrideNote } from '../../components/instance-state.js';
+import { liftOverrides } from '../../components/override-writes.js';
 import { formatInteger } from '../../format/number-format.js';
 
 export function BlockList({ view }: { readonly view: ServicePageView }) {

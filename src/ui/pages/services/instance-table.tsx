@@ -12,18 +12,14 @@ import type {
   ServicePageView,
   ServiceRow,
 } from '../../../common/model/ui-views.js';
-import {
-  confirmDeregister,
-  confirmDrain,
-  getOwnOverride,
-  liftOverrides,
-} from '../../components/actions.js';
+import { confirmDeregister, getOwnOverride } from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { CopyButton } from '../../components/copy-button.js';
 import { ERROR_RATE_THRESHOLD } from '../../components/health-display.js';
 import { InstanceState, OverrideNote } from '../../components/instance-state.js';
 import { buildPageHref } from '../../components/list-filter.js';
+import { liftOverrides } from '../../components/override-writes.js';
 import { useStableList } from '../../components/stable-list.js';
 import { Icon } from '../../components/status-icons.js';
 import { Age, Moment } from '../../components/time-display.js';
@@ -31,6 +27,8 @@ import type { Listing } from '../../data/view-feed.js';
 import { formatInteger, formatPercent } from '../../format/number-format.js';
 import { renderInlineCode } from '../../layout/error-banners.js';
 import { buildHref, currentRoute, updateQuery } from '../../router.js';
+import { Loading } from '../overview-page.js';
+import { confirmDrain, confirmUndrain } from './drain-actions.js';
 import { confirmPromote } from './primary.js';
 import './instance-table.css';
 
@@ -40,20 +38,31 @@ export type Selection = Signal<ReadonlySet<string>>;
 export type InstanceTableProps = Listing<ServicePageView> & { readonly selection: Selection };
 
 export function InstanceTable({ view, isPrevious, selection }: InstanceTableProps) {
-  const tableRef = useRef<HTMLTableElement>(null);
-  const { find, state, group = '', from } = currentRoute.value.query;
+  const { find, state, tag, zone, group, from } = currentRoute.value.query;
   // Opening a row loads another view of the same list, in which the rows must not move.
-  const subject = `${find} ${state} ${group} ${from}`;
-  const loadedSubject = useRef(subject);
+  const subject = JSON.stringify([find, state, tag, zone, group, from]);
+  const loadedSubject = useRef<string | undefined>(undefined);
   if (!isPrevious) loadedSubject.current = subject;
-  const list = view.opened === undefined ? view.instances : [view.opened, ...view.instances];
-  const { rows, updateNotice } = useStableList(
-    tableRef,
-    list,
-    ({ id }) => id,
-    loadedSubject.current,
+  // The rows of an earlier visit would look like the target of the link that the user has followed.
+  if (loadedSubject.current === undefined) return <Loading />;
+  const isOutdated = subject !== loadedSubject.current;
+  return (
+    <div class={isOutdated ? 'outdated' : ''} inert={isOutdated}>
+      <LoadedTable view={view} selection={selection} subject={loadedSubject.current} />
+    </div>
   );
-  const departures = view.departures.filter(({ presence }) => presence === 'absent');
+}
+
+type LoadedTableProps = Omit<InstanceTableProps, 'isPrevious'> & { readonly subject: string };
+
+function LoadedTable({ view, selection, subject }: LoadedTableProps) {
+  const tableRef = useRef<HTMLTableElement>(null);
+  const list = view.opened === undefined ? view.instances : [view.opened, ...view.instances];
+  const { rows, updateNotice } = useStableList(tableRef, list, ({ id }) => id, subject);
+  // An instance that has just left may still hold its position among the rows.
+  const departures = view.departures.filter(
+    ({ id, presence }) => presence === 'absent' && !rows.some(({ row }) => row.id === id),
+  );
   const isFiltered = view.matching < view.service.instances;
   if (rows.length === 0 && isFiltered)
     return view.otherTraffic?.matching ? null : <NoMatchNotice service={view.service} />;
@@ -62,11 +71,11 @@ export function InstanceTable({ view, isPrevious, selection }: InstanceTableProp
   const groups = new Map(view.groups?.map((it) => [it.name, it]));
   const groupNames = [...new Set([...groups.keys(), ...rowsByGroup.keys()])].sort();
   const context = { view, selection, hasCalls: list.some(({ calls }) => calls !== undefined) };
-  const shown = isFiltered || group !== '' || view.from > 0 ? [] : departures;
+  const shown = isFiltered || view.groups !== undefined || view.from > 0 ? [] : departures;
   return (
     <>
       {updateNotice}
-      <table ref={tableRef} class={subject === loadedSubject.current ? '' : 'outdated'}>
+      <table ref={tableRef}>
         <TableHead hasCalls={context.hasCalls} />
         <DepartedRows rows={shown.filter(({ isLoss }) => isLoss)} {...context} />
         {groupNames.map((name) => (
@@ -76,7 +85,7 @@ export function InstanceTable({ view, isPrevious, selection }: InstanceTableProp
               .get(name)
               ?.map(({ row, isRemoved }) =>
                 isRemoved ? (
-                  <UnlistedRow key={row.id} id={row.id} />
+                  <UnlistedRow key={row.id} id={row.id} view={view} />
                 ) : (
                   <InstanceTableRow key={row.id} row={row} {...context} />
                 ),
@@ -119,7 +128,7 @@ function GroupHeader({
   readonly view: ServicePageView;
   readonly group: InstanceGroup;
 }) {
-  const { name, up, instances, matching, from, drainableIds } = group;
+  const { name, up, instances, matching, from, drainableIds, drainedIds } = group;
   const listedCount = view.instances.filter((row) => row.group === name).length;
   return (
     <tr class="group">
@@ -139,6 +148,11 @@ function GroupHeader({
           <ActionButton onClick={() => confirmDrain(view, drainableIds)}>
             Drain these {formatInteger(drainableIds.length)}
           </ActionButton>
+        )}{' '}
+        {view.frame.may.operate && drainedIds.length > 1 && (
+          <ActionButton onClick={() => void confirmUndrain(view.service.name, drainedIds)}>
+            Undrain these {formatInteger(drainedIds.length)}
+          </ActionButton>
         )}
       </th>
     </tr>
@@ -149,7 +163,8 @@ function GroupHeader({
  * Holds the position of an instance that has left the list while the user points at it. It may have
  * recovered or moved to another page, so nothing that was known about it is displayed.
  */
-function UnlistedRow({ id }: { readonly id: string }) {
+function UnlistedRow({ id, view }: { readonly id: string; readonly view: ServicePageView }) {
+  const departure = view.departures.find((it) => it.id === id && it.presence === 'absent');
   return (
     <tr class="gone">
       <td />
@@ -157,7 +172,9 @@ function UnlistedRow({ id }: { readonly id: string }) {
         <span class="open">
           <bdi>{id}</bdi>
         </span>
-        <p class="health-note">It is no longer in this list.</p>
+        <p class="health-note">
+          It is no longer in this list{departure && ` (${departure.reason})`}.
+        </p>
       </th>
     </tr>
   );

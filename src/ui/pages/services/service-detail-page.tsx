@@ -7,7 +7,6 @@ import type {
   ListPage,
   ServicePageView,
 } from '../../../common/model/ui-views.js';
-import { confirmDrain } from '../../components/actions.js';
 import { Command, formatCommand } from '../../components/cli-command.js';
 import { ActionButton } from '../../components/confirm-dialog.js';
 import { CopyButton } from '../../components/copy-button.js';
@@ -23,6 +22,7 @@ import { formatCount, formatInteger } from '../../format/number-format.js';
 import { buildHref, currentRoute, withQuery } from '../../router.js';
 import { Loading } from '../overview-page.js';
 import { BlockList } from './block-list.js';
+import { confirmDrain, confirmUndrain } from './drain-actions.js';
 import {
   InstanceTable,
   type InstanceTableProps,
@@ -144,7 +144,7 @@ async function fetchLines(name: string, property: 'id' | 'url'): Promise<string>
 }
 
 function InstancesTab(props: InstanceTableProps) {
-  const { view } = props;
+  const { view, isPrevious } = props;
   const { service, frame } = view;
   return (
     <>
@@ -152,6 +152,7 @@ function InstancesTab(props: InstanceTableProps) {
         <Filter label="Filter by name, host, zone or tag" />
         <QuerySelect label="State" name="state" options={STATE_OPTIONS} />
         <QuerySelect label="Group by" name="group" options={GROUP_OPTIONS} />
+        {frame.may.operate && !isPrevious && <UndrainAll view={view} />}
         <span class="right">
           {COPY_FORMATS.map(([formatName, property]) => (
             <CopyButton
@@ -165,10 +166,29 @@ function InstancesTab(props: InstanceTableProps) {
       </div>
       {service.instances === 0 && !view.regions && <NoInstancesNotice name={service.name} />}
       {frame.may.operate && <SelectionBar {...props} />}
+      {frame.may.operate && view.isFilterInexact && view.groups && view.matching > 1 && (
+        <p class="faint">
+          To drain or undrain a group, filter by whole values, or end a word with <code>*</code>.
+        </p>
+      )}
       <InstanceTable {...props} />
       <Pager position={view} />
       {view.otherTraffic && <UnlistedInstances page={view.otherTraffic} />}
     </>
+  );
+}
+
+/** Offers to lift the drains that match the filters, whichever action has set them. */
+function UndrainAll({ view }: { readonly view: ServicePageView }) {
+  const { service, drainedIds = [], matching, instances } = view;
+  // A single drain has a button in its row, unless its instance has left.
+  if (drainedIds.length <= 1 && drainedIds.every((id) => instances.some((row) => row.id === id)))
+    return null;
+  return (
+    <ActionButton onClick={() => void confirmUndrain(service.name, drainedIds)}>
+      Undrain all {formatInteger(drainedIds.length)}
+      {matching < service.instances && ' matching'}
+    </ActionButton>
   );
 }
 

@@ -58,6 +58,7 @@ test('a drain that expires on another day is displayed with its date and time', 
   const { page } = await open('services/night', noonTimezone());
   await page.getByRole('button', { name: 'Drain a' }).click();
   const dialog = page.getByRole('dialog');
+  await dialog.getByRole('button', { name: 'Drain a' }).waitFor();
   await dialog.getByRole('combobox').selectOption('24h');
   await dialog.getByLabel('Reason').fill('new disk');
   await dialog.getByLabel('Reason').press('Enter');

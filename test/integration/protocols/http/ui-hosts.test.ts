@@ -183,8 +183,28 @@ test('the instance filter matches tags, and a clean stop is not a loss', async (
   await client.register('web', at('h'), { id: 'b' });
   await client.register('web', at('h'), { id: 'c' });
   await client.deregister('web', 'c');
-  expect(await getView('service', 'name=web&find=team%3Dsh')).toMatchObject({
+  expect(await getView('service', 'name=web&find=team%3Dshop')).toMatchObject({
     instances: [{ id: 'a' }],
     departures: [{ id: 'c', isLoss: false }],
   });
+});
+
+test('only an exact filter selects the targets of a bulk action', async () => {
+  const { getView, connectAs } = await setUp();
+  const client = connectAs('shop');
+  for (const id of ['n1', 'n10', 'n11', 'gone'])
+    await client.register('web', at('h'), { id, tags: { version: id.slice(1) } });
+  for (const id of ['n11', 'gone']) await client.admin.drain('web', id);
+  await client.deregister('web', 'gone');
+  const select = async (find: string) => {
+    const { matching, groups, drainedIds } = await getView(
+      'service',
+      `name=web&group=zone&find=${find}`,
+    );
+    return [matching, groups![0]!.drainableIds, drainedIds];
+  };
+  expect(await select('version%3D1')).toEqual([1, ['n1'], []]);
+  expect(await select('n*')).toEqual([3, ['n1', 'n10'], ['n11']]);
+  expect(await select('n')).toEqual([3, [], []]);
+  expect(await select('')).toEqual([3, ['n1', 'n10'], ['gone', 'n11']]);
 });

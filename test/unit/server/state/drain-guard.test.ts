@@ -126,3 +126,20 @@ it('routing selects every instance for which the guard stops reading the others'
   });
   await fc.assert(property);
 });
+
+it.each<[string, number, Fields, number?]>([
+  ['has traffic', 0, {}],
+  ['is a canary', 0, NEW, 5],
+  ['has weight 0', 1, { weight: 0 }],
+  ['is the idle version', 1, NEW, 0],
+])('if a remaining instance %s, the dry run counts %i without traffic', (_, count, b, split) => {
+  const driver = setUp({}, b, split);
+  driver.run(registration('web/c', { host: 'c' }, false), undefined, { session: driver.openAs() });
+  for (const target of [
+    { host: '', service: 'web', ids: ['a'] },
+    { host: 'a', service: '', ids: [] },
+  ])
+    expect(driver.tree.previewDrain(target, SENDER)).toMatchObject({
+      impacts: [{ up: 3, remaining: 2, withoutTraffic: count }],
+    });
+});

@@ -457,16 +457,18 @@ class PreviewDrainRequest(_message.Message):
     def __init__(self, host: _Optional[str] = ..., service: _Optional[str] = ..., ids: _Optional[_Iterable[str]] = ..., consistency: _Optional[_Union[_tree_pb2.Consistency, str]] = ..., min_revision: _Optional[int] = ...) -> None: ...
 
 class DrainImpact(_message.Message):
-    __slots__ = ("service", "up", "remaining", "warning")
+    __slots__ = ("service", "up", "remaining", "warning", "without_traffic")
     SERVICE_FIELD_NUMBER: _ClassVar[int]
     UP_FIELD_NUMBER: _ClassVar[int]
     REMAINING_FIELD_NUMBER: _ClassVar[int]
     WARNING_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_TRAFFIC_FIELD_NUMBER: _ClassVar[int]
     service: str
     up: int
     remaining: int
     warning: str
-    def __init__(self, service: _Optional[str] = ..., up: _Optional[int] = ..., remaining: _Optional[int] = ..., warning: _Optional[str] = ...) -> None: ...
+    without_traffic: int
+    def __init__(self, service: _Optional[str] = ..., up: _Optional[int] = ..., remaining: _Optional[int] = ..., warning: _Optional[str] = ..., without_traffic: _Optional[int] = ...) -> None: ...
 
 class PreviewDrainResponse(_message.Message):
     __slots__ = ("host", "impacts", "revision")
