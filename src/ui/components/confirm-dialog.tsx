@@ -107,6 +107,8 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
   const typedText = useSignal('');
   const isSubmitting = useSignal(false);
   const apiError = useSignal<ApiError | undefined>(undefined);
+  // A retry fails if an earlier attempt was applied, so its error does not prove the opposite.
+  const mayBeApplied = useSignal(false);
   const inputs = { reason: reason.value.trim(), choice: choice.value };
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
@@ -117,6 +119,7 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
       if (dialogRef.current) close();
     } catch (error) {
       apiError.value = error instanceof ApiError ? error : new ApiError('FAILED', `${error}`, true);
+      mayBeApplied.value ||= apiError.value.isOutcomeUnknown;
       // The user has closed the dialog in the meantime, and must still learn of the failure.
       if (!dialogRef.current) showToast({ text: apiError.value.message, isError: true });
     }
@@ -145,7 +148,7 @@ function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
             isRequired={isReasonRequired}
           />
         </fieldset>
-        {apiError.value && <DialogError apiError={apiError.value} />}
+        {apiError.value && <DialogError error={apiError.value} mayBeApplied={mayBeApplied.value} />}
         <div class="buttons">
           <button type="button" onClick={close}>
             Cancel
@@ -185,7 +188,12 @@ function ExtraFields({ dialog, typedText, choice }: ExtraFieldsProps) {
   );
 }
 
-function DialogError({ apiError }: { readonly apiError: ApiError }) {
+interface DialogErrorProps {
+  readonly error: ApiError;
+  readonly mayBeApplied: boolean;
+}
+
+function DialogError({ error, mayBeApplied }: DialogErrorProps) {
   const closeAndRefresh = () => {
     close();
     retryNow();
@@ -193,15 +201,15 @@ function DialogError({ apiError }: { readonly apiError: ApiError }) {
   return (
     <p class="error" role="alert">
       <Icon name="risk" />
-      {apiError.isOutcomeUnknown ? (
+      {mayBeApplied ? (
         <span>
-          The change may or may not have been applied. {apiError.message}{' '}
+          The change may or may not have been applied. {error.message}{' '}
           <button type="button" onClick={closeAndRefresh}>
             Refresh
           </button>
         </span>
       ) : (
-        <span>The change was not applied. {apiError.message}</span>
+        <span>The change was not applied. {error.message}</span>
       )}
     </p>
   );

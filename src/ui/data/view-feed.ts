@@ -136,6 +136,8 @@ function markReceived(): void {
   isConnected.value = true;
 }
 
+const getNodePath = (view: AnyView) => ('grantedPaths' in view ? view.path : undefined);
+
 function storeView(viewKey: string, text: string): void {
   const view = JSON.parse(text) as AnyView;
   const previousActor = frame.peek()?.actor;
@@ -143,7 +145,10 @@ function storeView(viewKey: string, text: string): void {
   setMemberTime(view.frame.time);
   frame.value = view.frame;
   viewError.value = undefined;
-  const updatedViews = new Map(views.peek());
+  // A node's value is dropped when the user leaves it, because they may lose the right to read it.
+  const isLeftNode = (other: AnyView) => ![undefined, getNodePath(view)].includes(getNodePath(other));
+  for (const [slot, other] of lastViewBySlot) if (isLeftNode(other)) lastViewBySlot.delete(slot);
+  const updatedViews = new Map([...views.peek()].filter(([, other]) => !isLeftNode(other)));
   updatedViews.delete(viewKey);
   updatedViews.set(viewKey, view);
   for (const oldestKey of updatedViews.keys())

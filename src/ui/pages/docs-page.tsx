@@ -75,12 +75,20 @@ function Article({ html }: { readonly html: string }) {
   return <article ref={ref} class="document" />;
 }
 
-/** The scroll position of each entry of the browser's history, by the ID in its state. */
-const positions = new Map<number, number>();
+interface ReadingPosition {
+  readonly scrollY: number;
+  /** The index of the link by which the user left, among those of `listLinks`. */
+  readonly linkIndex: number;
+}
+
+/** The reading position of each entry of the browser's history, by the ID in its state. */
+const positions = new Map<number, ReadingPosition>();
+
+const listLinks = () => [...document.querySelectorAll<HTMLElement>('main a')];
 
 /**
- * Scrolls to where the user left this history entry, or else to the route's section. The browser
- * cannot, because it restores the position before the document is rendered.
+ * Scrolls to where the user left this history entry, or else to the route's section, and moves the
+ * focus there. The browser cannot, because it does that before the document is rendered.
  */
 function useReadingPosition(): void {
   const route = currentRoute.value;
@@ -89,14 +97,45 @@ function useReadingPosition(): void {
     history.replaceState({ entryId }, '');
     const position = positions.get(entryId);
     // The microtask runs after the application shell has scrolled a new route to the top.
-    queueMicrotask(() => {
-      if (position !== undefined) scrollTo(0, position);
-      else document.getElementById(`section-${route.query.section}`)?.scrollIntoView();
-    });
-    const savePosition = () => {
-      if (history.state?.entryId === entryId) positions.set(entryId, scrollY);
+    queueMicrotask(() => (position ? returnTo(position) : showSection(route.query.section)));
+    const savePosition = ({ type, target }: Event) => {
+      if (history.state?.entryId !== entryId) return;
+      const linkIndex =
+        type === 'click'
+          ? listLinks().findIndex((link) => link.contains(target as Node))
+          : (positions.get(entryId)?.linkIndex ?? -1);
+      positions.set(entryId, { scrollY, linkIndex });
     };
-    addEventListener('scroll', savePosition);
-    return () => removeEventListener('scroll', savePosition);
+    const listeners = new AbortController();
+    for (const type of ['scroll', 'click'])
+      addEventListener(type, savePosition, { signal: listeners.signal });
+    return () => listeners.abort();
   }, [route]);
+}
+
+function showSection(name: string | undefined): void {
+  const heading = document.getElementById(`section-${name}`);
+  heading?.scrollIntoView();
+  continueFrom(heading);
+}
+
+function returnTo(position: ReadingPosition): void {
+  scrollTo(0, position.scrollY);
+  const candidates = [
+    listLinks()[position.linkIndex],
+    ...document.querySelectorAll<HTMLElement>('main :is(h1, h2, h3, h4, p, li, tr, pre)'),
+  ];
+  continueFrom(candidates.find((element) => element !== undefined && isInViewport(element)));
+}
+
+function isInViewport(element: HTMLElement): boolean {
+  const { top, bottom } = element.getBoundingClientRect();
+  return bottom > 0 && top < innerHeight;
+}
+
+/** Focuses an element, so that Tab continues from it, unless the user is typing. */
+function continueFrom(element: HTMLElement | null | undefined): void {
+  if (!element || document.activeElement?.matches('input, textarea')) return;
+  if (element.tabIndex < 0) element.tabIndex = -1;
+  element.focus({ preventScroll: true });
 }

@@ -89,6 +89,22 @@ describe('cached state belongs to one user', () => {
     }
   });
 
+  test('a value does not return from the cache after the role was narrowed', async () => {
+    const { access } = ui().admin.admin;
+    await create('/vault/key', 'TOPSECRET');
+    await access.setRole('config-reader', ['read /config', 'read /vault']);
+    const page = await ui().openAs('cy', 'tree/vault/key');
+    await page.getByText('TOPSECRET').waitFor();
+    await goTo(page, 'tree/vault');
+    await link(page, 'key').waitFor();
+    await access.setRole('config-reader', ['read /config']);
+    await page.getByText('There is no node at /vault').waitFor();
+    const getScreens = await recordScreens(page);
+    await page.goBack();
+    await page.getByText('There is no node at /vault/key').waitFor();
+    expect((await getScreens()).join()).not.toContain('TOPSECRET');
+  });
+
   test('sign-out clears every tab at once, even while the member is unreachable', async () => {
     await create('/secrets/db', 'password=HUNTER2');
     const page = await ui().openAs('ann', 'tree/secrets/db');
@@ -159,7 +175,7 @@ describe('a value changes only as the user changed it', () => {
     expect((await getScreens()).join()).not.toContain('while you were editing');
   });
 
-  test("a conflict on a long value shows the other user's change, also in the review", async () => {
+  test("a conflict on a long value shows the other user's change, and merges it", async () => {
     const text = Array.from({ length: 700 }, (_, i) => `line ${i} ${'x'.repeat(100)}\n`).join('');
     await create('/long', text);
     const [ann, bo] = [await ui().openAs('ann', 'tree/long'), await ui().openAs('bo', 'tree/long')];
@@ -175,7 +191,11 @@ describe('a value changes only as the user changed it', () => {
     await button(bo, 'Review and save').click();
     await expect
       .poll(() => getLines('dialog del'), POLL)
-      .toEqual([expect.stringMatching(/^by ann/), expect.stringMatching(/^line 600/)]);
+      .toEqual([expect.stringMatching(/^line 600/)]);
+    await submit(bo);
+    expect(await read('/long')).toBe(
+      text.replace('line 600 ', 'by bo ').replace('line 5 ', 'by ann '),
+    );
   });
 
   const makeLines = (prefix: string) =>
@@ -251,6 +271,7 @@ describe('texts promise only what happens', () => {
   test('the equivalent command stores the same value', async () => {
     await create('/equivalent', 'first');
     const page = await ui().openAs('ann', 'tree/equivalent');
+    page.on('dialog', (dialog) => dialog.accept());
     const endpoints = ui().cluster.endpoints.join(',');
     const env = { ...process.env, ROLLCALL_ENDPOINTS: endpoints, ROLLCALL_TOKEN: ui().tokens.ann };
     for (const text of ['-', '@team', '--verbose']) {
@@ -356,6 +377,18 @@ describe('the documentation', () => {
     await page.goBack();
     await page.locator('article h1', { hasText: heading! }).waitFor();
     await expect.poll(() => page.evaluate('scrollY'), POLL).toBe(position);
+    expect(await exit.evaluate((element) => element.matches(':focus'))).toBe(true);
+  });
+
+  test('Tab continues from the section that a link has opened', async () => {
+    const { page } = await ui().open('docs/guides/sdk');
+    await page.locator('article h1').waitFor();
+    await goTo(page, 'docs/reference/members?section=web-ui');
+    await page.locator('#section-web-ui:focus').waitFor();
+    await page.keyboard.press('Tab');
+    const isAfterHeading = `document.getElementById('section-web-ui')
+      .compareDocumentPosition(document.activeElement) === Node.DOCUMENT_POSITION_FOLLOWING`;
+    expect(await page.evaluate(isAfterHeading)).toBe(true);
   });
 });
 

@@ -2,11 +2,15 @@
  * Tests editing node values in the web UI: an unseen concurrent change is never overwritten, and
  * bytes that the user did not edit are preserved.
  */
-import type { Page } from 'playwright-core';
+import type { Page, Route } from 'playwright-core';
 import { expect, test } from 'vitest';
+import { connect } from '../../support/client/connect.js';
 import { useUiFixture } from '../../support/ui/fixture.js';
+import { button, link } from '../../support/ui/locators.js';
 
 const uiFixture = useUiFixture();
+
+const editor = (page: Page) => page.getByRole('textbox', { name: /^New value of / });
 
 async function save(page: Page, reason = ''): Promise<void> {
   await page.getByRole('button', { name: 'Review and save' }).click();
@@ -66,8 +70,89 @@ test("the editor warns about a concurrent change and keeps the user's unsaved te
   expect(dialog.type()).toBe('beforeunload');
   await dialog.dismiss();
   await page.getByRole('button', { name: /Continue from version/ }).click();
+  await page.getByText('Both of you changed the same lines.').waitFor();
+  expect(await editor(page).inputValue()).toMatch(/^<{7}.*\nmine\n={7}\ntheirs\n>{7}/);
+  expect(await button(page, 'Review and save').isDisabled()).toBe(true);
+  await editor(page).fill('mine');
   await save(page);
   expect(String((await client.get('/shared'))?.data)).toBe('mine');
+});
+
+test('a draft survives Compare, and Discard asks first', async () => {
+  const { client, open } = uiFixture();
+  await client.create('/draft', 'one');
+  await client.transact((transaction) => transaction.set('/draft', 'two'), { actor: 'test' });
+  const { page } = await open('tree/draft');
+  await button(page, 'Edit').click();
+  await editor(page).fill('three');
+  await link(page, /^Compare/).click();
+  await page.locator('del', { hasText: 'one' }).waitFor();
+  page.once('dialog', (dialog) => dialog.dismiss());
+  await button(page, 'Discard').click();
+  expect(await editor(page).inputValue()).toBe('three');
+  page.once('dialog', (dialog) => dialog.accept());
+  await button(page, 'Discard').click();
+  await button(page, 'Edit').waitFor();
+});
+
+/** Lets the next write of a node reach the member, and drops its response. */
+async function loseNextResponse(page: Page): Promise<void> {
+  const lose = async (route: Route) => {
+    await route.fetch();
+    await route.abort();
+  };
+  await page.route(/\/api\/v1\/nodes\/.*actor=/, lose, { times: 1 });
+}
+
+test('after a lost response, no dialog says that an applied change was not applied', async () => {
+  const { client, open } = uiFixture();
+  await client.create('/lost', 'one');
+  const { page } = await open('tree/lost');
+  await button(page, 'Edit').click();
+  await editor(page).fill('two');
+  await loseNextResponse(page);
+  // The first check of the outcome fails too, so that the user has to retry.
+  await page.route(/views\/tree.*time=/, (route) => route.abort(), { times: 1 });
+  await button(page, 'Review and save').click();
+  await button(page, 'Save version 1').click();
+  await page.getByText('may or may not have been applied').waitFor();
+  await button(page, 'Save version 1').click();
+  await page.getByText('Version 1 of /lost was saved.').waitFor();
+  await button(page, 'Delete').click();
+  await loseNextResponse(page);
+  await button(page, 'Delete lost').click();
+  await page.getByText('may or may not have been applied. The member is not').waitFor();
+  await button(page, 'Delete lost').click();
+  await page.getByText('may or may not have been applied. /lost has changed').waitFor();
+});
+
+test('the form for a new node can be cancelled', async () => {
+  const { client, open } = uiFixture();
+  await client.create('/parent', '');
+  const { page } = await open('tree/parent');
+  await button(page, 'New node').click();
+  await button(page, 'Cancel').click();
+  await button(page, 'New node').click();
+  await page.keyboard.press('Escape');
+  await button(page, 'New node').waitFor();
+});
+
+test("a right-to-left override in a client's label does not reverse the words of a dialog", async () => {
+  const { cluster, open } = uiFixture();
+  await using client = connect(cluster.endpoints, { label: 'job\u202eone' });
+  await using _session = await client.session();
+  const { page } = await open('cluster');
+  await page.locator('tr', { hasText: 'job' }).getByRole('button', { name: /Revoke/ }).click();
+  const offsets = await page.locator('dialog h2').evaluate((heading) => {
+    const text = heading.lastChild!;
+    const range = heading.ownerDocument.createRange();
+    range.selectNode(text);
+    const end = range.getBoundingClientRect().left;
+    range.selectNode(text.previousSibling!);
+    return { scope: range.getBoundingClientRect().left, end };
+  });
+  expect(offsets.end).toBeGreaterThan(offsets.scope);
+  expect(await page.locator('dialog h2 [data-code="U+202E"]').count()).toBe(1);
 });
 
 test('the editor preserves line endings and trailing spaces, and does not edit binary values', async () => {

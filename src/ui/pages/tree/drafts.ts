@@ -4,7 +4,8 @@
  */
 import { computed, effect, signal } from '@preact/signals';
 import { frame } from '../../data/view-feed.js';
-import { type Contents, detectLineEndings, type LineEndings, toTextarea } from './value-text.js';
+import { mergeLines } from './line-merge.js';
+import { type Contents, detectLineEndings, isEditable, type LineEndings, toTextarea } from './value-text.js';
 
 /** The stored value that an edit replaces. */
 export interface Base {
@@ -50,6 +51,23 @@ export function setDraft(path: string, draft: Draft | undefined, owner = actor.v
 export function beginDraft(path: string, base?: Base & { readonly contents: string }): void {
   const text = base?.contents ?? '';
   setDraft(path, { text: toTextarea(text), lineEndings: detectLineEndings(text), base });
+}
+
+/**
+ * Makes a draft replace a newer value, and merges that value's changes into its text. A value that
+ * the editor cannot hold is not merged.
+ */
+export function rebaseDraft(draft: Draft, base: Base): Draft {
+  const { contents, version } = base;
+  if (!isEditable(contents)) return { ...draft, base };
+  const oldContents = draft.base?.contents;
+  const text = mergeLines({
+    base: typeof oldContents === 'string' ? toTextarea(oldContents) : '',
+    mine: draft.text,
+    theirs: toTextarea(contents),
+    theirLabel: `version ${version}`,
+  });
+  return { text, lineEndings: detectLineEndings(contents), base };
 }
 
 export function hasUnsavedText({ text, base, status }: Draft): boolean {

@@ -21,11 +21,11 @@ export type DiffRow = LinePair | number;
 /** Number of unchanged lines shown around each change. */
 const CONTEXT_LINES = 3;
 /** How long a diff may block the tab. Its cost grows with the square of the changed lines. */
-const TIMEOUT_MS = 300;
+export const DIFF_TIMEOUT_MS = 300;
 
 /** Returns the rows, or undefined if the texts differ too much to compare them in time. */
 export function computeDiffRows(oldText: string, newText: string): readonly DiffRow[] | undefined {
-  const parts = diffLines(oldText, newText, { timeout: TIMEOUT_MS });
+  const parts = diffLines(oldText, newText, { timeout: DIFF_TIMEOUT_MS });
   if (parts === undefined) return undefined;
   const pairs: LinePair[] = [];
   let [oldNumber, newNumber] = [0, 0];

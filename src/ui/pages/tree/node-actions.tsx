@@ -12,11 +12,12 @@ import {
   showConfirmDialog,
 } from '../../components/confirm-dialog.js';
 import { UI_ACTOR } from '../../data/actor-name.js';
-import { request } from '../../data/api-client.js';
+import { type ApiError, request } from '../../data/api-client.js';
+import { fetchCurrentView } from '../../data/current-view.js';
 import { DiffView } from './diff-view.js';
 import { type Draft, setDraft } from './drafts.js';
 import { describeLoadError, fetchContents, nodeApiPath } from './stored-value.js';
-import { type Contents, fromTextarea } from './value-text.js';
+import { type Contents, fromTextarea, isSameContents, toContents } from './value-text.js';
 
 export type Value = NonNullable<TreeView['value']>;
 
@@ -27,7 +28,7 @@ interface WriteResult {
 
 /**
  * Writes a value only if the node is still at `revision`. If `revision` is undefined, the node must
- * not exist.
+ * not exist. If the response is lost, the write counts as applied once the node has the value.
  */
 async function writeValue(
   path: string,
@@ -35,7 +36,7 @@ async function writeValue(
   { revision, reason }: { readonly revision: number | undefined; readonly reason: string },
 ): Promise<WriteResult> {
   const isNew = revision === undefined;
-  const response = await request(
+  return request(
     nodeApiPath(path, { actor: UI_ACTOR, reason, parents: isNew ? 'true' : '' }),
     {
       method: 'PUT',
@@ -45,8 +46,25 @@ async function writeValue(
       },
       body,
     },
+  ).then(
+    (response) => response.json(),
+    async (error: ApiError) => {
+      const mayBeApplied = error.isOutcomeUnknown || CONFLICT_CODES.has(error.code);
+      const value = mayBeApplied && (await findWrittenValue(path, body).catch(() => undefined));
+      if (!value || value.revision === revision) throw error;
+      return value;
+    },
   );
-  return response.json();
+}
+
+/** The errors that the retry of a write gets if its first attempt was applied. */
+const CONFLICT_CODES = new Set(['BAD_VERSION', 'NODE_EXISTS']);
+
+/** Returns the node's current value if it equals `body`. */
+async function findWrittenValue(path: string, body: BodyInit): Promise<Value | undefined> {
+  const { value } = await fetchCurrentView<TreeView>('tree', { path });
+  const written = toContents(await new Response(body).arrayBuffer());
+  return value && isSameContents(await fetchContents(path, value), written) ? value : undefined;
 }
 
 /**

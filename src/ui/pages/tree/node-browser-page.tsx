@@ -142,9 +142,12 @@ function NewNodeForm({ path }: { readonly path: string }) {
     };
     return <ActionButton onClick={open}>New node</ActionButton>;
   }
+  const close = () => {
+    isOpen.value = false;
+  };
   const onSubmit = (event: SubmitEvent) => {
     event.preventDefault();
-    isOpen.value = false;
+    close();
     if (getDraft(name.value) === undefined) beginDraft(name.value);
     navigate(buildHref('tree', splitPath(name.value)));
   };
@@ -157,12 +160,16 @@ function NewNodeForm({ path }: { readonly path: string }) {
         required
         pattern="/.*[^\/]"
         value={name}
+        onKeyDown={({ key }) => key === 'Escape' && close()}
         onInput={({ currentTarget }) => {
           name.value = currentTarget.value;
           const error = validatePath(name.value);
           currentTarget.setCustomValidity(error === undefined ? '' : `Invalid path: ${error}`);
         }}
       />
+      <button type="button" onClick={close}>
+        Cancel
+      </button>
       <button type="submit" class="main">
         Continue
       </button>

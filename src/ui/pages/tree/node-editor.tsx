@@ -9,7 +9,8 @@ import { Icon } from '../../components/status-icons.js';
 import { formatActor } from '../../data/actor-name.js';
 import { canAct } from '../../data/view-feed.js';
 import { DiffView } from './diff-view.js';
-import { beginDraft, type Draft, hasUnsavedText, setDraft } from './drafts.js';
+import { type Draft, hasUnsavedText, rebaseDraft, setDraft } from './drafts.js';
+import { hasConflictMarkers } from './line-merge.js';
 import { confirmSave, type Value } from './node-actions.js';
 import { StoredValue } from './stored-value.js';
 import {
@@ -28,7 +29,8 @@ interface EditorProps {
 export function Editor({ view, draft }: EditorProps) {
   const { path, value, mayRead } = view;
   const { text, base, status } = draft;
-  const isJson = looksLikeJson(text);
+  const hasConflicts = hasConflictMarkers(text);
+  const isJson = !hasConflicts && looksLikeJson(text);
   const jsonError = isJson ? validateJson(text) : undefined;
   const isOutdated = value?.revision !== base?.revision;
   const textareaRef = useRef<HTMLTextAreaElement>(null);
@@ -42,6 +44,7 @@ export function Editor({ view, draft }: EditorProps) {
   return (
     <section class="card">
       {isOutdated && status === undefined && <ConflictNotice view={view} draft={draft} />}
+      {hasConflicts && <UnresolvedNotice />}
       <label>
         <span class="visually-hidden">New value of {path}</span>
         <textarea
@@ -70,19 +73,38 @@ export function Editor({ view, draft }: EditorProps) {
             Format
           </button>
         )}
-        <button type="button" onClick={() => setDraft(path, undefined)}>
-          {hasUnsavedText(draft) ? 'Discard' : 'Close'}
-        </button>
+        <CloseButton path={path} draft={draft} />
         <button
           type="button"
           class="main"
-          disabled={!canAct.value || isOutdated || !isSaveable}
+          disabled={!canAct.value || isOutdated || hasConflicts || !isSaveable}
           onClick={() => confirmSave(view, draft)}
         >
           Review and save
         </button>
       </div>
     </section>
+  );
+}
+
+function CloseButton({ path, draft }: { readonly path: string; readonly draft: Draft }) {
+  const isUnsaved = hasUnsavedText(draft);
+  const close = () => {
+    if (!isUnsaved || confirm('Discard your unsaved text?')) setDraft(path, undefined);
+  };
+  return (
+    <button type="button" onClick={close}>
+      {isUnsaved ? 'Discard' : 'Close'}
+    </button>
+  );
+}
+
+function UnresolvedNotice() {
+  return (
+    <Notice headline="Both of you changed the same lines.">
+      The text has both versions, from {'<<<<<<<'} to {'>>>>>>>'}. Keep what is right, and delete the
+      marker lines.
+    </Notice>
   );
 }
 
@@ -150,17 +172,16 @@ interface RebaseProps {
   readonly contents: Contents;
 }
 
-/** Shows the other client's changes. A draft without edits continues with that client's text. */
+/** Shows the other client's changes, and offers to merge them into the draft. */
 function Rebase({ path, value: { revision, version }, draft, contents }: RebaseProps) {
-  const rebase = () =>
-    !hasUnsavedText(draft) && isEditable(contents)
-      ? beginDraft(path, { contents, revision, version })
-      : setDraft(path, { ...draft, base: { contents, revision, version } });
+  const rebase = () => setDraft(path, rebaseDraft(draft, { contents, revision, version }));
   return (
     <>
       <DiffView before={draft.base?.contents ?? ''} after={contents} />
       <button type="button" onClick={rebase}>
-        Continue from version {version}
+        {isEditable(contents)
+          ? `Continue from version ${version}`
+          : `Replace version ${version}, which cannot be merged`}
       </button>
     </>
   );

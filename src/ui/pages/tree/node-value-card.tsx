@@ -18,6 +18,7 @@ import { Editor } from './node-editor.js';
 import { StoredValue } from './stored-value.js';
 import { ValueHistory } from './value-history.js';
 import { type Contents, formatHexDump, isEditable } from './value-text.js';
+import './tree.css';
 
 interface ValueProps {
   readonly view: TreeView;
@@ -50,7 +51,10 @@ export function ValueCard({ view, value }: ValueProps) {
       </p>
       <div class="value-layout">
         {draft !== undefined ? (
-          <Editor view={view} draft={draft} />
+          <div class="editor-column">
+            <Comparison view={view} value={value} />
+            <Editor view={view} draft={draft} />
+          </div>
         ) : (
           <section class="card">
             {mayRead ? (
@@ -67,6 +71,19 @@ export function ValueCard({ view, value }: ValueProps) {
         <ValueHistory view={view} />
       </div>
     </>
+  );
+}
+
+/** Shows the version that the user compares, if any, while the editor hides the value. */
+function Comparison({ view, value }: ValueProps) {
+  const entry = findComparedVersion(view);
+  if (entry === undefined) return null;
+  return (
+    <section class="card">
+      <StoredValue path={view.path} value={value}>
+        {(contents) => <VersionDiff path={view.path} entry={entry} current={contents} />}
+      </StoredValue>
+    </section>
   );
 }
 
