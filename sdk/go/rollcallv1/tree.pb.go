@@ -1326,7 +1326,14 @@ type NodeVersion struct {
 	// pass both that ACL and the current one.
 	Acl []*AclEntry `protobuf:"bytes,7,rep,name=acl,proto3" json:"acl,omitempty"`
 	// Describes how the value was replaced or deleted. Unset for the current value.
-	End           *Replacement `protobuf:"bytes,8,opt,name=end,proto3" json:"end,omitempty"`
+	End *Replacement `protobuf:"bytes,8,opt,name=end,proto3" json:"end,omitempty"`
+	// The flags of a Consul key, in decimal. Unset for other nodes, and for values that were replaced
+	// before cluster version 15.
+	//
+	// Types that are valid to be assigned to FlagsSet:
+	//
+	//	*NodeVersion_Flags
+	FlagsSet      isNodeVersion_FlagsSet `protobuf_oneof:"flags_set"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1416,6 +1423,32 @@ func (x *NodeVersion) GetEnd() *Replacement {
 	}
 	return nil
 }
+
+func (x *NodeVersion) GetFlagsSet() isNodeVersion_FlagsSet {
+	if x != nil {
+		return x.FlagsSet
+	}
+	return nil
+}
+
+func (x *NodeVersion) GetFlags() string {
+	if x != nil {
+		if x, ok := x.FlagsSet.(*NodeVersion_Flags); ok {
+			return x.Flags
+		}
+	}
+	return ""
+}
+
+type isNodeVersion_FlagsSet interface {
+	isNodeVersion_FlagsSet()
+}
+
+type NodeVersion_Flags struct {
+	Flags string `protobuf:"bytes,9,opt,name=flags,proto3,oneof"`
+}
+
+func (*NodeVersion_Flags) isNodeVersion_FlagsSet() {}
 
 // The change that replaced or deleted a value.
 type Replacement struct {
@@ -1548,6 +1581,227 @@ func (x *HistoryResponse) GetRevision() uint64 {
 	return 0
 }
 
+type ListDeletedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The root of the subtree, which need not exist.
+	Path        string      `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Consistency Consistency `protobuf:"varint,2,opt,name=consistency,proto3,enum=rollcall.v1.Consistency" json:"consistency,omitempty"`
+	MinRevision uint64      `protobuf:"varint,3,opt,name=min_revision,json=minRevision,proto3" json:"min_revision,omitempty"`
+	// Page size in nodes, at most 1000 (0 means 1000).
+	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// Pagination cursor: the `next_after` of the previous response.
+	After string `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	// If not 0, lists only the nodes that the change of this revision has deleted.
+	DeleteRevision uint64 `protobuf:"varint,6,opt,name=delete_revision,json=deleteRevision,proto3" json:"delete_revision,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ListDeletedRequest) Reset() {
+	*x = ListDeletedRequest{}
+	mi := &file_rollcall_v1_tree_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeletedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeletedRequest) ProtoMessage() {}
+
+func (x *ListDeletedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_tree_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeletedRequest.ProtoReflect.Descriptor instead.
+func (*ListDeletedRequest) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ListDeletedRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ListDeletedRequest) GetConsistency() Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *ListDeletedRequest) GetMinRevision() uint64 {
+	if x != nil {
+		return x.MinRevision
+	}
+	return 0
+}
+
+func (x *ListDeletedRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *ListDeletedRequest) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *ListDeletedRequest) GetDeleteRevision() uint64 {
+	if x != nil {
+		return x.DeleteRevision
+	}
+	return 0
+}
+
+// A path that has no node now, and the value with which its node was deleted.
+type DeletedNode struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// Revision of the write that stored the value. It identifies the value in the history.
+	Revision   uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	DataLength uint32 `protobuf:"varint,3,opt,name=data_length,json=dataLength,proto3" json:"data_length,omitempty"`
+	// The deletion.
+	End           *Replacement `protobuf:"bytes,4,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletedNode) Reset() {
+	*x = DeletedNode{}
+	mi := &file_rollcall_v1_tree_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletedNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletedNode) ProtoMessage() {}
+
+func (x *DeletedNode) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_tree_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletedNode.ProtoReflect.Descriptor instead.
+func (*DeletedNode) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *DeletedNode) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *DeletedNode) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *DeletedNode) GetDataLength() uint32 {
+	if x != nil {
+		return x.DataLength
+	}
+	return 0
+}
+
+func (x *DeletedNode) GetEnd() *Replacement {
+	if x != nil {
+		return x.End
+	}
+	return nil
+}
+
+type ListDeletedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The nodes whose value the caller may read.
+	Nodes    []*DeletedNode `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Revision uint64         `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	// Cursor for the next page, or empty on the last page.
+	NextAfter     string `protobuf:"bytes,3,opt,name=next_after,json=nextAfter,proto3" json:"next_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDeletedResponse) Reset() {
+	*x = ListDeletedResponse{}
+	mi := &file_rollcall_v1_tree_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeletedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeletedResponse) ProtoMessage() {}
+
+func (x *ListDeletedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_tree_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeletedResponse.ProtoReflect.Descriptor instead.
+func (*ListDeletedResponse) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ListDeletedResponse) GetNodes() []*DeletedNode {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *ListDeletedResponse) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *ListDeletedResponse) GetNextAfter() string {
+	if x != nil {
+		return x.NextAfter
+	}
+	return ""
+}
+
 type PurgeHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
@@ -1562,7 +1816,7 @@ type PurgeHistoryRequest struct {
 
 func (x *PurgeHistoryRequest) Reset() {
 	*x = PurgeHistoryRequest{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[16]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1574,7 +1828,7 @@ func (x *PurgeHistoryRequest) String() string {
 func (*PurgeHistoryRequest) ProtoMessage() {}
 
 func (x *PurgeHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[16]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1587,7 +1841,7 @@ func (x *PurgeHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeHistoryRequest.ProtoReflect.Descriptor instead.
 func (*PurgeHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{16}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PurgeHistoryRequest) GetPath() string {
@@ -1629,7 +1883,7 @@ type PurgeHistoryResponse struct {
 
 func (x *PurgeHistoryResponse) Reset() {
 	*x = PurgeHistoryResponse{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[17]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1641,7 +1895,7 @@ func (x *PurgeHistoryResponse) String() string {
 func (*PurgeHistoryResponse) ProtoMessage() {}
 
 func (x *PurgeHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[17]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1654,7 +1908,7 @@ func (x *PurgeHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeHistoryResponse.ProtoReflect.Descriptor instead.
 func (*PurgeHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{17}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PurgeHistoryResponse) GetRevision() uint64 {
@@ -1681,7 +1935,7 @@ type QuotasRequest struct {
 
 func (x *QuotasRequest) Reset() {
 	*x = QuotasRequest{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[18]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +1947,7 @@ func (x *QuotasRequest) String() string {
 func (*QuotasRequest) ProtoMessage() {}
 
 func (x *QuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[18]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,7 +1960,7 @@ func (x *QuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotasRequest.ProtoReflect.Descriptor instead.
 func (*QuotasRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{18}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *QuotasRequest) GetConsistency() Consistency {
@@ -1739,7 +1993,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[19]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +2005,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[19]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1764,7 +2018,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{19}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Quota) GetPath() string {
@@ -1812,7 +2066,7 @@ type QuotasResponse struct {
 
 func (x *QuotasResponse) Reset() {
 	*x = QuotasResponse{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[20]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +2078,7 @@ func (x *QuotasResponse) String() string {
 func (*QuotasResponse) ProtoMessage() {}
 
 func (x *QuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[20]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +2091,7 @@ func (x *QuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotasResponse.ProtoReflect.Descriptor instead.
 func (*QuotasResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{20}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *QuotasResponse) GetQuotas() []*Quota {
@@ -1868,7 +2122,7 @@ type SetQuotaRequest struct {
 
 func (x *SetQuotaRequest) Reset() {
 	*x = SetQuotaRequest{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[21]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1880,7 +2134,7 @@ func (x *SetQuotaRequest) String() string {
 func (*SetQuotaRequest) ProtoMessage() {}
 
 func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[21]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1893,7 +2147,7 @@ func (x *SetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{21}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetQuotaRequest) GetPath() string {
@@ -1940,7 +2194,7 @@ type SetQuotaResponse struct {
 
 func (x *SetQuotaResponse) Reset() {
 	*x = SetQuotaResponse{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[22]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2206,7 @@ func (x *SetQuotaResponse) String() string {
 func (*SetQuotaResponse) ProtoMessage() {}
 
 func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[22]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2219,7 @@ func (x *SetQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQuotaResponse.ProtoReflect.Descriptor instead.
 func (*SetQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{22}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SetQuotaResponse) GetRevision() uint64 {
@@ -1988,7 +2242,7 @@ type SetStorageQuotaRequest struct {
 
 func (x *SetStorageQuotaRequest) Reset() {
 	*x = SetStorageQuotaRequest{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[23]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2000,7 +2254,7 @@ func (x *SetStorageQuotaRequest) String() string {
 func (*SetStorageQuotaRequest) ProtoMessage() {}
 
 func (x *SetStorageQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[23]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2013,7 +2267,7 @@ func (x *SetStorageQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetStorageQuotaRequest.ProtoReflect.Descriptor instead.
 func (*SetStorageQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{23}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SetStorageQuotaRequest) GetLimitBytes() uint64 {
@@ -2046,7 +2300,7 @@ type SetStorageQuotaResponse struct {
 
 func (x *SetStorageQuotaResponse) Reset() {
 	*x = SetStorageQuotaResponse{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[24]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2312,7 @@ func (x *SetStorageQuotaResponse) String() string {
 func (*SetStorageQuotaResponse) ProtoMessage() {}
 
 func (x *SetStorageQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[24]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2325,7 @@ func (x *SetStorageQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetStorageQuotaResponse.ProtoReflect.Descriptor instead.
 func (*SetStorageQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{24}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetStorageQuotaResponse) GetRevision() uint64 {
@@ -2095,7 +2349,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[25]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2107,7 +2361,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[25]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2120,7 +2374,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{25}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetRequest) GetPath() string {
@@ -2166,7 +2420,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[26]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2178,7 +2432,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[26]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2191,7 +2445,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{26}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GetResponse) GetNode() *Node {
@@ -2242,7 +2496,7 @@ type ProtocolData struct {
 
 func (x *ProtocolData) Reset() {
 	*x = ProtocolData{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[27]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2254,7 +2508,7 @@ func (x *ProtocolData) String() string {
 func (*ProtocolData) ProtoMessage() {}
 
 func (x *ProtocolData) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[27]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2267,7 +2521,7 @@ func (x *ProtocolData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProtocolData.ProtoReflect.Descriptor instead.
 func (*ProtocolData) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{27}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ProtocolData) GetProtocol() string {
@@ -2303,7 +2557,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[28]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2315,7 +2569,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[28]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2328,7 +2582,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{28}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListRequest) GetPath() string {
@@ -2393,7 +2647,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[29]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2659,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[29]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2672,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{29}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListResponse) GetNodes() []*Node {
@@ -2484,7 +2738,7 @@ type Guard struct {
 
 func (x *Guard) Reset() {
 	*x = Guard{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[30]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2750,7 @@ func (x *Guard) String() string {
 func (*Guard) ProtoMessage() {}
 
 func (x *Guard) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[30]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2763,7 @@ func (x *Guard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guard.ProtoReflect.Descriptor instead.
 func (*Guard) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{30}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Guard) GetPath() string {
@@ -2716,7 +2970,7 @@ type AdvanceCountersRequest struct {
 
 func (x *AdvanceCountersRequest) Reset() {
 	*x = AdvanceCountersRequest{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[31]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2728,7 +2982,7 @@ func (x *AdvanceCountersRequest) String() string {
 func (*AdvanceCountersRequest) ProtoMessage() {}
 
 func (x *AdvanceCountersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[31]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2741,7 +2995,7 @@ func (x *AdvanceCountersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceCountersRequest.ProtoReflect.Descriptor instead.
 func (*AdvanceCountersRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{31}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AdvanceCountersRequest) GetPath() string {
@@ -2765,6 +3019,70 @@ func (x *AdvanceCountersRequest) GetCreateCount() uint64 {
 	return 0
 }
 
+// Writes the value and the flags of a Consul key, and leaves its lock as it is. The result is a
+// CreateResponse if the node was missing, and otherwise a SetResponse.
+type SetKeyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A path below /kv.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Data []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	// An unsigned 64-bit integer in decimal.
+	Flags         string `protobuf:"bytes,3,opt,name=flags,proto3" json:"flags,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetKeyRequest) Reset() {
+	*x = SetKeyRequest{}
+	mi := &file_rollcall_v1_tree_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetKeyRequest) ProtoMessage() {}
+
+func (x *SetKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_rollcall_v1_tree_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetKeyRequest.ProtoReflect.Descriptor instead.
+func (*SetKeyRequest) Descriptor() ([]byte, []int) {
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *SetKeyRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *SetKeyRequest) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *SetKeyRequest) GetFlags() string {
+	if x != nil {
+		return x.Flags
+	}
+	return ""
+}
+
 type Operation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Operation:
@@ -2773,6 +3091,7 @@ type Operation struct {
 	//	*Operation_Set
 	//	*Operation_Delete
 	//	*Operation_AdvanceCounters
+	//	*Operation_SetKey
 	Operation     isOperation_Operation `protobuf_oneof:"operation"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2780,7 +3099,7 @@ type Operation struct {
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[32]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +3111,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[32]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +3124,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{32}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Operation) GetOperation() isOperation_Operation {
@@ -2851,6 +3170,15 @@ func (x *Operation) GetAdvanceCounters() *AdvanceCountersRequest {
 	return nil
 }
 
+func (x *Operation) GetSetKey() *SetKeyRequest {
+	if x != nil {
+		if x, ok := x.Operation.(*Operation_SetKey); ok {
+			return x.SetKey
+		}
+	}
+	return nil
+}
+
 type isOperation_Operation interface {
 	isOperation_Operation()
 }
@@ -2871,6 +3199,10 @@ type Operation_AdvanceCounters struct {
 	AdvanceCounters *AdvanceCountersRequest `protobuf:"bytes,4,opt,name=advance_counters,json=advanceCounters,proto3,oneof"`
 }
 
+type Operation_SetKey struct {
+	SetKey *SetKeyRequest `protobuf:"bytes,5,opt,name=set_key,json=setKey,proto3,oneof"`
+}
+
 func (*Operation_Create) isOperation_Operation() {}
 
 func (*Operation_Set) isOperation_Operation() {}
@@ -2878,6 +3210,8 @@ func (*Operation_Set) isOperation_Operation() {}
 func (*Operation_Delete) isOperation_Operation() {}
 
 func (*Operation_AdvanceCounters) isOperation_Operation() {}
+
+func (*Operation_SetKey) isOperation_Operation() {}
 
 type TransactRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -2893,7 +3227,7 @@ type TransactRequest struct {
 
 func (x *TransactRequest) Reset() {
 	*x = TransactRequest{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[33]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2905,7 +3239,7 @@ func (x *TransactRequest) String() string {
 func (*TransactRequest) ProtoMessage() {}
 
 func (x *TransactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[33]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2918,7 +3252,7 @@ func (x *TransactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactRequest.ProtoReflect.Descriptor instead.
 func (*TransactRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{33}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TransactRequest) GetGuards() []*Guard {
@@ -2959,7 +3293,7 @@ type TransactResponse struct {
 
 func (x *TransactResponse) Reset() {
 	*x = TransactResponse{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[34]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2971,7 +3305,7 @@ func (x *TransactResponse) String() string {
 func (*TransactResponse) ProtoMessage() {}
 
 func (x *TransactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[34]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2984,7 +3318,7 @@ func (x *TransactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransactResponse.ProtoReflect.Descriptor instead.
 func (*TransactResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{34}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TransactResponse) GetResults() []*OperationResult {
@@ -3015,7 +3349,7 @@ type OperationResult struct {
 
 func (x *OperationResult) Reset() {
 	*x = OperationResult{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[35]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3027,7 +3361,7 @@ func (x *OperationResult) String() string {
 func (*OperationResult) ProtoMessage() {}
 
 func (x *OperationResult) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[35]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3040,7 +3374,7 @@ func (x *OperationResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationResult.ProtoReflect.Descriptor instead.
 func (*OperationResult) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{35}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *OperationResult) GetResult() isOperationResult_Result {
@@ -3120,7 +3454,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[36]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3132,7 +3466,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[36]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3145,7 +3479,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{36}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatchRequest) GetPath() string {
@@ -3246,7 +3580,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[37]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3592,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[37]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3605,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{37}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Event) GetType() EventType {
@@ -3354,7 +3688,7 @@ type Override struct {
 
 func (x *Override) Reset() {
 	*x = Override{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[38]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3366,7 +3700,7 @@ func (x *Override) String() string {
 func (*Override) ProtoMessage() {}
 
 func (x *Override) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[38]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3379,7 +3713,7 @@ func (x *Override) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Override.ProtoReflect.Descriptor instead.
 func (*Override) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{38}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Override) GetAction() string {
@@ -3460,7 +3794,7 @@ type HealthCheck struct {
 
 func (x *HealthCheck) Reset() {
 	*x = HealthCheck{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[39]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +3806,7 @@ func (x *HealthCheck) String() string {
 func (*HealthCheck) ProtoMessage() {}
 
 func (x *HealthCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[39]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +3819,7 @@ func (x *HealthCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
 func (*HealthCheck) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{39}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *HealthCheck) GetId() string {
@@ -3589,7 +3923,7 @@ type Prober struct {
 
 func (x *Prober) Reset() {
 	*x = Prober{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[40]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3601,7 +3935,7 @@ func (x *Prober) String() string {
 func (*Prober) ProtoMessage() {}
 
 func (x *Prober) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[40]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3614,7 +3948,7 @@ func (x *Prober) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prober.ProtoReflect.Descriptor instead.
 func (*Prober) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{40}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Prober) GetMember() string {
@@ -3644,7 +3978,7 @@ type Maintenance struct {
 
 func (x *Maintenance) Reset() {
 	*x = Maintenance{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[41]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3656,7 +3990,7 @@ func (x *Maintenance) String() string {
 func (*Maintenance) ProtoMessage() {}
 
 func (x *Maintenance) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[41]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3669,7 +4003,7 @@ func (x *Maintenance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Maintenance.ProtoReflect.Descriptor instead.
 func (*Maintenance) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{41}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Maintenance) GetScope() string {
@@ -3701,7 +4035,7 @@ type InstanceHealth struct {
 
 func (x *InstanceHealth) Reset() {
 	*x = InstanceHealth{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[42]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +4047,7 @@ func (x *InstanceHealth) String() string {
 func (*InstanceHealth) ProtoMessage() {}
 
 func (x *InstanceHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[42]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +4060,7 @@ func (x *InstanceHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceHealth.ProtoReflect.Descriptor instead.
 func (*InstanceHealth) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{42}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *InstanceHealth) GetChecks() []*HealthCheck {
@@ -3778,7 +4112,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[43]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3790,7 +4124,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[43]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3803,7 +4137,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{43}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *WatchResponse) GetKind() isWatchResponse_Kind {
@@ -3926,7 +4260,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[44]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +4272,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[44]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +4285,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{44}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Heartbeat) GetNextMessageBytes() uint32 {
@@ -3985,7 +4319,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[45]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3997,7 +4331,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[45]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4010,7 +4344,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{45}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Snapshot) GetNodes() []*SnapshotNode {
@@ -4079,7 +4413,7 @@ type SnapshotNode struct {
 
 func (x *SnapshotNode) Reset() {
 	*x = SnapshotNode{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[46]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4425,7 @@ func (x *SnapshotNode) String() string {
 func (*SnapshotNode) ProtoMessage() {}
 
 func (x *SnapshotNode) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[46]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4438,7 @@ func (x *SnapshotNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotNode.ProtoReflect.Descriptor instead.
 func (*SnapshotNode) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{46}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SnapshotNode) GetNode() *Node {
@@ -4166,7 +4500,7 @@ type Events struct {
 
 func (x *Events) Reset() {
 	*x = Events{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[47]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4178,7 +4512,7 @@ func (x *Events) String() string {
 func (*Events) ProtoMessage() {}
 
 func (x *Events) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[47]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4191,7 +4525,7 @@ func (x *Events) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Events.ProtoReflect.Descriptor instead.
 func (*Events) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{47}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Events) GetRevision() uint64 {
@@ -4228,7 +4562,7 @@ type Stale struct {
 
 func (x *Stale) Reset() {
 	*x = Stale{}
-	mi := &file_rollcall_v1_tree_proto_msgTypes[48]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4240,7 +4574,7 @@ func (x *Stale) String() string {
 func (*Stale) ProtoMessage() {}
 
 func (x *Stale) ProtoReflect() protoreflect.Message {
-	mi := &file_rollcall_v1_tree_proto_msgTypes[48]
+	mi := &file_rollcall_v1_tree_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4253,7 +4587,7 @@ func (x *Stale) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stale.ProtoReflect.Descriptor instead.
 func (*Stale) Descriptor() ([]byte, []int) {
-	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{48}
+	return file_rollcall_v1_tree_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Stale) GetAgeMs() uint64 {
@@ -4359,7 +4693,7 @@ const file_rollcall_v1_tree_proto_rawDesc = "" +
 	"\x0eHistoryRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x18.rollcall.v1.ConsistencyR\vconsistency\x12!\n" +
-	"\fmin_revision\x18\x03 \x01(\x04R\vminRevision\"\xee\x01\n" +
+	"\fmin_revision\x18\x03 \x01(\x04R\vminRevision\"\x93\x02\n" +
 	"\vNodeVersion\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x04R\x04time\x12\x18\n" +
@@ -4368,7 +4702,9 @@ const file_rollcall_v1_tree_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04data\x18\x06 \x01(\fR\x04data\x12'\n" +
 	"\x03acl\x18\a \x03(\v2\x15.rollcall.v1.AclEntryR\x03acl\x12*\n" +
-	"\x03end\x18\b \x01(\v2\x18.rollcall.v1.ReplacementR\x03end\"\x85\x01\n" +
+	"\x03end\x18\b \x01(\v2\x18.rollcall.v1.ReplacementR\x03end\x12\x16\n" +
+	"\x05flags\x18\t \x01(\tH\x00R\x05flagsB\v\n" +
+	"\tflags_set\"\x85\x01\n" +
 	"\vReplacement\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x04R\x04time\x12\x14\n" +
@@ -4377,7 +4713,25 @@ const file_rollcall_v1_tree_proto_rawDesc = "" +
 	"\adeleted\x18\x05 \x01(\bR\adeleted\"_\n" +
 	"\x0fHistoryResponse\x120\n" +
 	"\x06values\x18\x01 \x03(\v2\x18.rollcall.v1.NodeVersionR\x06values\x12\x1a\n" +
-	"\brevision\x18\x02 \x01(\x04R\brevision\"m\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\"\xdc\x01\n" +
+	"\x12ListDeletedRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12:\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x18.rollcall.v1.ConsistencyR\vconsistency\x12!\n" +
+	"\fmin_revision\x18\x03 \x01(\x04R\vminRevision\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x14\n" +
+	"\x05after\x18\x05 \x01(\tR\x05after\x12'\n" +
+	"\x0fdelete_revision\x18\x06 \x01(\x04R\x0edeleteRevision\"\x8a\x01\n" +
+	"\vDeletedNode\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1f\n" +
+	"\vdata_length\x18\x03 \x01(\rR\n" +
+	"dataLength\x12*\n" +
+	"\x03end\x18\x04 \x01(\v2\x18.rollcall.v1.ReplacementR\x03end\"\x80\x01\n" +
+	"\x13ListDeletedResponse\x12.\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x18.rollcall.v1.DeletedNodeR\x05nodes\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1d\n" +
+	"\n" +
+	"next_after\x18\x03 \x01(\tR\tnextAfter\"m\n" +
 	"\x13PurgeHistoryRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value\x12\x14\n" +
@@ -4462,12 +4816,17 @@ const file_rollcall_v1_tree_proto_rawDesc = "" +
 	"\x16AdvanceCountersRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x12!\n" +
-	"\fcreate_count\x18\x03 \x01(\x04R\vcreateCount\"\x83\x02\n" +
+	"\fcreate_count\x18\x03 \x01(\x04R\vcreateCount\"M\n" +
+	"\rSetKeyRequest\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04data\x18\x02 \x01(\fR\x04data\x12\x14\n" +
+	"\x05flags\x18\x03 \x01(\tR\x05flags\"\xba\x02\n" +
 	"\tOperation\x124\n" +
 	"\x06create\x18\x01 \x01(\v2\x1a.rollcall.v1.CreateRequestH\x00R\x06create\x12+\n" +
 	"\x03set\x18\x02 \x01(\v2\x17.rollcall.v1.SetRequestH\x00R\x03set\x124\n" +
 	"\x06delete\x18\x03 \x01(\v2\x1a.rollcall.v1.DeleteRequestH\x00R\x06delete\x12P\n" +
-	"\x10advance_counters\x18\x04 \x01(\v2#.rollcall.v1.AdvanceCountersRequestH\x00R\x0fadvanceCountersB\v\n" +
+	"\x10advance_counters\x18\x04 \x01(\v2#.rollcall.v1.AdvanceCountersRequestH\x00R\x0fadvanceCounters\x125\n" +
+	"\aset_key\x18\x05 \x01(\v2\x1a.rollcall.v1.SetKeyRequestH\x00R\x06setKeyB\v\n" +
 	"\toperation\"\xa3\x01\n" +
 	"\x0fTransactRequest\x12*\n" +
 	"\x06guards\x18\x01 \x03(\v2\x12.rollcall.v1.GuardR\x06guards\x126\n" +
@@ -4589,7 +4948,7 @@ const file_rollcall_v1_tree_proto_rawDesc = "" +
 	"\x12EVENT_TYPE_CHANGED\x10\x02\x12\x16\n" +
 	"\x12EVENT_TYPE_DELETED\x10\x03\x12\x19\n" +
 	"\x15EVENT_TYPE_OVERRIDDEN\x10\x04\x12\x1d\n" +
-	"\x19EVENT_TYPE_HEALTH_CHANGED\x10\x052\xd0\a\n" +
+	"\x19EVENT_TYPE_HEALTH_CHANGED\x10\x052\xa2\b\n" +
 	"\x04Tree\x12A\n" +
 	"\x06Create\x12\x1a.rollcall.v1.CreateRequest\x1a\x1b.rollcall.v1.CreateResponse\x128\n" +
 	"\x03Set\x12\x17.rollcall.v1.SetRequest\x1a\x18.rollcall.v1.SetResponse\x12A\n" +
@@ -4598,7 +4957,8 @@ const file_rollcall_v1_tree_proto_rawDesc = "" +
 	"\x04List\x12\x18.rollcall.v1.ListRequest\x1a\x19.rollcall.v1.ListResponse\x12A\n" +
 	"\x06GetAcl\x12\x1a.rollcall.v1.GetAclRequest\x1a\x1b.rollcall.v1.GetAclResponse\x12>\n" +
 	"\x06SetAcl\x12\x1a.rollcall.v1.SetAclRequest\x1a\x18.rollcall.v1.SetResponse\x12D\n" +
-	"\aHistory\x12\x1b.rollcall.v1.HistoryRequest\x1a\x1c.rollcall.v1.HistoryResponse\x12S\n" +
+	"\aHistory\x12\x1b.rollcall.v1.HistoryRequest\x1a\x1c.rollcall.v1.HistoryResponse\x12P\n" +
+	"\vListDeleted\x12\x1f.rollcall.v1.ListDeletedRequest\x1a .rollcall.v1.ListDeletedResponse\x12S\n" +
 	"\fPurgeHistory\x12 .rollcall.v1.PurgeHistoryRequest\x1a!.rollcall.v1.PurgeHistoryResponse\x12A\n" +
 	"\x06Quotas\x12\x1a.rollcall.v1.QuotasRequest\x1a\x1b.rollcall.v1.QuotasResponse\x12G\n" +
 	"\bSetQuota\x12\x1c.rollcall.v1.SetQuotaRequest\x1a\x1d.rollcall.v1.SetQuotaResponse\x12\\\n" +
@@ -4620,7 +4980,7 @@ func file_rollcall_v1_tree_proto_rawDescGZIP() []byte {
 }
 
 var file_rollcall_v1_tree_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_rollcall_v1_tree_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_rollcall_v1_tree_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_rollcall_v1_tree_proto_goTypes = []any{
 	(NodeKind)(0),                   // 0: rollcall.v1.NodeKind
 	(Consistency)(0),                // 1: rollcall.v1.Consistency
@@ -4642,40 +5002,44 @@ var file_rollcall_v1_tree_proto_goTypes = []any{
 	(*NodeVersion)(nil),             // 17: rollcall.v1.NodeVersion
 	(*Replacement)(nil),             // 18: rollcall.v1.Replacement
 	(*HistoryResponse)(nil),         // 19: rollcall.v1.HistoryResponse
-	(*PurgeHistoryRequest)(nil),     // 20: rollcall.v1.PurgeHistoryRequest
-	(*PurgeHistoryResponse)(nil),    // 21: rollcall.v1.PurgeHistoryResponse
-	(*QuotasRequest)(nil),           // 22: rollcall.v1.QuotasRequest
-	(*Quota)(nil),                   // 23: rollcall.v1.Quota
-	(*QuotasResponse)(nil),          // 24: rollcall.v1.QuotasResponse
-	(*SetQuotaRequest)(nil),         // 25: rollcall.v1.SetQuotaRequest
-	(*SetQuotaResponse)(nil),        // 26: rollcall.v1.SetQuotaResponse
-	(*SetStorageQuotaRequest)(nil),  // 27: rollcall.v1.SetStorageQuotaRequest
-	(*SetStorageQuotaResponse)(nil), // 28: rollcall.v1.SetStorageQuotaResponse
-	(*GetRequest)(nil),              // 29: rollcall.v1.GetRequest
-	(*GetResponse)(nil),             // 30: rollcall.v1.GetResponse
-	(*ProtocolData)(nil),            // 31: rollcall.v1.ProtocolData
-	(*ListRequest)(nil),             // 32: rollcall.v1.ListRequest
-	(*ListResponse)(nil),            // 33: rollcall.v1.ListResponse
-	(*Guard)(nil),                   // 34: rollcall.v1.Guard
-	(*AdvanceCountersRequest)(nil),  // 35: rollcall.v1.AdvanceCountersRequest
-	(*Operation)(nil),               // 36: rollcall.v1.Operation
-	(*TransactRequest)(nil),         // 37: rollcall.v1.TransactRequest
-	(*TransactResponse)(nil),        // 38: rollcall.v1.TransactResponse
-	(*OperationResult)(nil),         // 39: rollcall.v1.OperationResult
-	(*WatchRequest)(nil),            // 40: rollcall.v1.WatchRequest
-	(*Event)(nil),                   // 41: rollcall.v1.Event
-	(*Override)(nil),                // 42: rollcall.v1.Override
-	(*HealthCheck)(nil),             // 43: rollcall.v1.HealthCheck
-	(*Prober)(nil),                  // 44: rollcall.v1.Prober
-	(*Maintenance)(nil),             // 45: rollcall.v1.Maintenance
-	(*InstanceHealth)(nil),          // 46: rollcall.v1.InstanceHealth
-	(*WatchResponse)(nil),           // 47: rollcall.v1.WatchResponse
-	(*Heartbeat)(nil),               // 48: rollcall.v1.Heartbeat
-	(*Snapshot)(nil),                // 49: rollcall.v1.Snapshot
-	(*SnapshotNode)(nil),            // 50: rollcall.v1.SnapshotNode
-	(*Events)(nil),                  // 51: rollcall.v1.Events
-	(*Stale)(nil),                   // 52: rollcall.v1.Stale
-	nil,                             // 53: rollcall.v1.InstanceHealth.AnnotationsEntry
+	(*ListDeletedRequest)(nil),      // 20: rollcall.v1.ListDeletedRequest
+	(*DeletedNode)(nil),             // 21: rollcall.v1.DeletedNode
+	(*ListDeletedResponse)(nil),     // 22: rollcall.v1.ListDeletedResponse
+	(*PurgeHistoryRequest)(nil),     // 23: rollcall.v1.PurgeHistoryRequest
+	(*PurgeHistoryResponse)(nil),    // 24: rollcall.v1.PurgeHistoryResponse
+	(*QuotasRequest)(nil),           // 25: rollcall.v1.QuotasRequest
+	(*Quota)(nil),                   // 26: rollcall.v1.Quota
+	(*QuotasResponse)(nil),          // 27: rollcall.v1.QuotasResponse
+	(*SetQuotaRequest)(nil),         // 28: rollcall.v1.SetQuotaRequest
+	(*SetQuotaResponse)(nil),        // 29: rollcall.v1.SetQuotaResponse
+	(*SetStorageQuotaRequest)(nil),  // 30: rollcall.v1.SetStorageQuotaRequest
+	(*SetStorageQuotaResponse)(nil), // 31: rollcall.v1.SetStorageQuotaResponse
+	(*GetRequest)(nil),              // 32: rollcall.v1.GetRequest
+	(*GetResponse)(nil),             // 33: rollcall.v1.GetResponse
+	(*ProtocolData)(nil),            // 34: rollcall.v1.ProtocolData
+	(*ListRequest)(nil),             // 35: rollcall.v1.ListRequest
+	(*ListResponse)(nil),            // 36: rollcall.v1.ListResponse
+	(*Guard)(nil),                   // 37: rollcall.v1.Guard
+	(*AdvanceCountersRequest)(nil),  // 38: rollcall.v1.AdvanceCountersRequest
+	(*SetKeyRequest)(nil),           // 39: rollcall.v1.SetKeyRequest
+	(*Operation)(nil),               // 40: rollcall.v1.Operation
+	(*TransactRequest)(nil),         // 41: rollcall.v1.TransactRequest
+	(*TransactResponse)(nil),        // 42: rollcall.v1.TransactResponse
+	(*OperationResult)(nil),         // 43: rollcall.v1.OperationResult
+	(*WatchRequest)(nil),            // 44: rollcall.v1.WatchRequest
+	(*Event)(nil),                   // 45: rollcall.v1.Event
+	(*Override)(nil),                // 46: rollcall.v1.Override
+	(*HealthCheck)(nil),             // 47: rollcall.v1.HealthCheck
+	(*Prober)(nil),                  // 48: rollcall.v1.Prober
+	(*Maintenance)(nil),             // 49: rollcall.v1.Maintenance
+	(*InstanceHealth)(nil),          // 50: rollcall.v1.InstanceHealth
+	(*WatchResponse)(nil),           // 51: rollcall.v1.WatchResponse
+	(*Heartbeat)(nil),               // 52: rollcall.v1.Heartbeat
+	(*Snapshot)(nil),                // 53: rollcall.v1.Snapshot
+	(*SnapshotNode)(nil),            // 54: rollcall.v1.SnapshotNode
+	(*Events)(nil),                  // 55: rollcall.v1.Events
+	(*Stale)(nil),                   // 56: rollcall.v1.Stale
+	nil,                             // 57: rollcall.v1.InstanceHealth.AnnotationsEntry
 }
 var file_rollcall_v1_tree_proto_depIdxs = []int32{
 	0,  // 0: rollcall.v1.Stat.kind:type_name -> rollcall.v1.NodeKind
@@ -4693,78 +5057,84 @@ var file_rollcall_v1_tree_proto_depIdxs = []int32{
 	6,  // 12: rollcall.v1.NodeVersion.acl:type_name -> rollcall.v1.AclEntry
 	18, // 13: rollcall.v1.NodeVersion.end:type_name -> rollcall.v1.Replacement
 	17, // 14: rollcall.v1.HistoryResponse.values:type_name -> rollcall.v1.NodeVersion
-	1,  // 15: rollcall.v1.QuotasRequest.consistency:type_name -> rollcall.v1.Consistency
-	23, // 16: rollcall.v1.QuotasResponse.quotas:type_name -> rollcall.v1.Quota
-	1,  // 17: rollcall.v1.GetRequest.consistency:type_name -> rollcall.v1.Consistency
-	5,  // 18: rollcall.v1.GetResponse.node:type_name -> rollcall.v1.Node
-	31, // 19: rollcall.v1.GetResponse.protocol_data:type_name -> rollcall.v1.ProtocolData
-	42, // 20: rollcall.v1.GetResponse.override:type_name -> rollcall.v1.Override
-	46, // 21: rollcall.v1.GetResponse.health:type_name -> rollcall.v1.InstanceHealth
-	1,  // 22: rollcall.v1.ListRequest.consistency:type_name -> rollcall.v1.Consistency
-	5,  // 23: rollcall.v1.ListResponse.nodes:type_name -> rollcall.v1.Node
-	7,  // 24: rollcall.v1.Operation.create:type_name -> rollcall.v1.CreateRequest
-	9,  // 25: rollcall.v1.Operation.set:type_name -> rollcall.v1.SetRequest
-	11, // 26: rollcall.v1.Operation.delete:type_name -> rollcall.v1.DeleteRequest
-	35, // 27: rollcall.v1.Operation.advance_counters:type_name -> rollcall.v1.AdvanceCountersRequest
-	34, // 28: rollcall.v1.TransactRequest.guards:type_name -> rollcall.v1.Guard
-	36, // 29: rollcall.v1.TransactRequest.operations:type_name -> rollcall.v1.Operation
-	39, // 30: rollcall.v1.TransactResponse.results:type_name -> rollcall.v1.OperationResult
-	8,  // 31: rollcall.v1.OperationResult.create:type_name -> rollcall.v1.CreateResponse
-	10, // 32: rollcall.v1.OperationResult.set:type_name -> rollcall.v1.SetResponse
-	12, // 33: rollcall.v1.OperationResult.delete:type_name -> rollcall.v1.DeleteResponse
-	2,  // 34: rollcall.v1.WatchRequest.scope:type_name -> rollcall.v1.WatchScope
-	3,  // 35: rollcall.v1.Event.type:type_name -> rollcall.v1.EventType
-	5,  // 36: rollcall.v1.Event.node:type_name -> rollcall.v1.Node
-	42, // 37: rollcall.v1.Event.override:type_name -> rollcall.v1.Override
-	46, // 38: rollcall.v1.Event.health:type_name -> rollcall.v1.InstanceHealth
-	31, // 39: rollcall.v1.Event.protocol_data:type_name -> rollcall.v1.ProtocolData
-	44, // 40: rollcall.v1.HealthCheck.probers:type_name -> rollcall.v1.Prober
-	43, // 41: rollcall.v1.InstanceHealth.checks:type_name -> rollcall.v1.HealthCheck
-	45, // 42: rollcall.v1.InstanceHealth.maintenance:type_name -> rollcall.v1.Maintenance
-	53, // 43: rollcall.v1.InstanceHealth.annotations:type_name -> rollcall.v1.InstanceHealth.AnnotationsEntry
-	49, // 44: rollcall.v1.WatchResponse.snapshot:type_name -> rollcall.v1.Snapshot
-	51, // 45: rollcall.v1.WatchResponse.events:type_name -> rollcall.v1.Events
-	52, // 46: rollcall.v1.WatchResponse.stale:type_name -> rollcall.v1.Stale
-	48, // 47: rollcall.v1.WatchResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
-	50, // 48: rollcall.v1.Snapshot.nodes:type_name -> rollcall.v1.SnapshotNode
-	5,  // 49: rollcall.v1.SnapshotNode.node:type_name -> rollcall.v1.Node
-	42, // 50: rollcall.v1.SnapshotNode.override:type_name -> rollcall.v1.Override
-	46, // 51: rollcall.v1.SnapshotNode.health:type_name -> rollcall.v1.InstanceHealth
-	31, // 52: rollcall.v1.SnapshotNode.protocol_data:type_name -> rollcall.v1.ProtocolData
-	41, // 53: rollcall.v1.Events.events:type_name -> rollcall.v1.Event
-	7,  // 54: rollcall.v1.Tree.Create:input_type -> rollcall.v1.CreateRequest
-	9,  // 55: rollcall.v1.Tree.Set:input_type -> rollcall.v1.SetRequest
-	11, // 56: rollcall.v1.Tree.Delete:input_type -> rollcall.v1.DeleteRequest
-	29, // 57: rollcall.v1.Tree.Get:input_type -> rollcall.v1.GetRequest
-	32, // 58: rollcall.v1.Tree.List:input_type -> rollcall.v1.ListRequest
-	13, // 59: rollcall.v1.Tree.GetAcl:input_type -> rollcall.v1.GetAclRequest
-	15, // 60: rollcall.v1.Tree.SetAcl:input_type -> rollcall.v1.SetAclRequest
-	16, // 61: rollcall.v1.Tree.History:input_type -> rollcall.v1.HistoryRequest
-	20, // 62: rollcall.v1.Tree.PurgeHistory:input_type -> rollcall.v1.PurgeHistoryRequest
-	22, // 63: rollcall.v1.Tree.Quotas:input_type -> rollcall.v1.QuotasRequest
-	25, // 64: rollcall.v1.Tree.SetQuota:input_type -> rollcall.v1.SetQuotaRequest
-	27, // 65: rollcall.v1.Tree.SetStorageQuota:input_type -> rollcall.v1.SetStorageQuotaRequest
-	37, // 66: rollcall.v1.Tree.Transact:input_type -> rollcall.v1.TransactRequest
-	40, // 67: rollcall.v1.Tree.Watch:input_type -> rollcall.v1.WatchRequest
-	8,  // 68: rollcall.v1.Tree.Create:output_type -> rollcall.v1.CreateResponse
-	10, // 69: rollcall.v1.Tree.Set:output_type -> rollcall.v1.SetResponse
-	12, // 70: rollcall.v1.Tree.Delete:output_type -> rollcall.v1.DeleteResponse
-	30, // 71: rollcall.v1.Tree.Get:output_type -> rollcall.v1.GetResponse
-	33, // 72: rollcall.v1.Tree.List:output_type -> rollcall.v1.ListResponse
-	14, // 73: rollcall.v1.Tree.GetAcl:output_type -> rollcall.v1.GetAclResponse
-	10, // 74: rollcall.v1.Tree.SetAcl:output_type -> rollcall.v1.SetResponse
-	19, // 75: rollcall.v1.Tree.History:output_type -> rollcall.v1.HistoryResponse
-	21, // 76: rollcall.v1.Tree.PurgeHistory:output_type -> rollcall.v1.PurgeHistoryResponse
-	24, // 77: rollcall.v1.Tree.Quotas:output_type -> rollcall.v1.QuotasResponse
-	26, // 78: rollcall.v1.Tree.SetQuota:output_type -> rollcall.v1.SetQuotaResponse
-	28, // 79: rollcall.v1.Tree.SetStorageQuota:output_type -> rollcall.v1.SetStorageQuotaResponse
-	38, // 80: rollcall.v1.Tree.Transact:output_type -> rollcall.v1.TransactResponse
-	47, // 81: rollcall.v1.Tree.Watch:output_type -> rollcall.v1.WatchResponse
-	68, // [68:82] is the sub-list for method output_type
-	54, // [54:68] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	1,  // 15: rollcall.v1.ListDeletedRequest.consistency:type_name -> rollcall.v1.Consistency
+	18, // 16: rollcall.v1.DeletedNode.end:type_name -> rollcall.v1.Replacement
+	21, // 17: rollcall.v1.ListDeletedResponse.nodes:type_name -> rollcall.v1.DeletedNode
+	1,  // 18: rollcall.v1.QuotasRequest.consistency:type_name -> rollcall.v1.Consistency
+	26, // 19: rollcall.v1.QuotasResponse.quotas:type_name -> rollcall.v1.Quota
+	1,  // 20: rollcall.v1.GetRequest.consistency:type_name -> rollcall.v1.Consistency
+	5,  // 21: rollcall.v1.GetResponse.node:type_name -> rollcall.v1.Node
+	34, // 22: rollcall.v1.GetResponse.protocol_data:type_name -> rollcall.v1.ProtocolData
+	46, // 23: rollcall.v1.GetResponse.override:type_name -> rollcall.v1.Override
+	50, // 24: rollcall.v1.GetResponse.health:type_name -> rollcall.v1.InstanceHealth
+	1,  // 25: rollcall.v1.ListRequest.consistency:type_name -> rollcall.v1.Consistency
+	5,  // 26: rollcall.v1.ListResponse.nodes:type_name -> rollcall.v1.Node
+	7,  // 27: rollcall.v1.Operation.create:type_name -> rollcall.v1.CreateRequest
+	9,  // 28: rollcall.v1.Operation.set:type_name -> rollcall.v1.SetRequest
+	11, // 29: rollcall.v1.Operation.delete:type_name -> rollcall.v1.DeleteRequest
+	38, // 30: rollcall.v1.Operation.advance_counters:type_name -> rollcall.v1.AdvanceCountersRequest
+	39, // 31: rollcall.v1.Operation.set_key:type_name -> rollcall.v1.SetKeyRequest
+	37, // 32: rollcall.v1.TransactRequest.guards:type_name -> rollcall.v1.Guard
+	40, // 33: rollcall.v1.TransactRequest.operations:type_name -> rollcall.v1.Operation
+	43, // 34: rollcall.v1.TransactResponse.results:type_name -> rollcall.v1.OperationResult
+	8,  // 35: rollcall.v1.OperationResult.create:type_name -> rollcall.v1.CreateResponse
+	10, // 36: rollcall.v1.OperationResult.set:type_name -> rollcall.v1.SetResponse
+	12, // 37: rollcall.v1.OperationResult.delete:type_name -> rollcall.v1.DeleteResponse
+	2,  // 38: rollcall.v1.WatchRequest.scope:type_name -> rollcall.v1.WatchScope
+	3,  // 39: rollcall.v1.Event.type:type_name -> rollcall.v1.EventType
+	5,  // 40: rollcall.v1.Event.node:type_name -> rollcall.v1.Node
+	46, // 41: rollcall.v1.Event.override:type_name -> rollcall.v1.Override
+	50, // 42: rollcall.v1.Event.health:type_name -> rollcall.v1.InstanceHealth
+	34, // 43: rollcall.v1.Event.protocol_data:type_name -> rollcall.v1.ProtocolData
+	48, // 44: rollcall.v1.HealthCheck.probers:type_name -> rollcall.v1.Prober
+	47, // 45: rollcall.v1.InstanceHealth.checks:type_name -> rollcall.v1.HealthCheck
+	49, // 46: rollcall.v1.InstanceHealth.maintenance:type_name -> rollcall.v1.Maintenance
+	57, // 47: rollcall.v1.InstanceHealth.annotations:type_name -> rollcall.v1.InstanceHealth.AnnotationsEntry
+	53, // 48: rollcall.v1.WatchResponse.snapshot:type_name -> rollcall.v1.Snapshot
+	55, // 49: rollcall.v1.WatchResponse.events:type_name -> rollcall.v1.Events
+	56, // 50: rollcall.v1.WatchResponse.stale:type_name -> rollcall.v1.Stale
+	52, // 51: rollcall.v1.WatchResponse.heartbeat:type_name -> rollcall.v1.Heartbeat
+	54, // 52: rollcall.v1.Snapshot.nodes:type_name -> rollcall.v1.SnapshotNode
+	5,  // 53: rollcall.v1.SnapshotNode.node:type_name -> rollcall.v1.Node
+	46, // 54: rollcall.v1.SnapshotNode.override:type_name -> rollcall.v1.Override
+	50, // 55: rollcall.v1.SnapshotNode.health:type_name -> rollcall.v1.InstanceHealth
+	34, // 56: rollcall.v1.SnapshotNode.protocol_data:type_name -> rollcall.v1.ProtocolData
+	45, // 57: rollcall.v1.Events.events:type_name -> rollcall.v1.Event
+	7,  // 58: rollcall.v1.Tree.Create:input_type -> rollcall.v1.CreateRequest
+	9,  // 59: rollcall.v1.Tree.Set:input_type -> rollcall.v1.SetRequest
+	11, // 60: rollcall.v1.Tree.Delete:input_type -> rollcall.v1.DeleteRequest
+	32, // 61: rollcall.v1.Tree.Get:input_type -> rollcall.v1.GetRequest
+	35, // 62: rollcall.v1.Tree.List:input_type -> rollcall.v1.ListRequest
+	13, // 63: rollcall.v1.Tree.GetAcl:input_type -> rollcall.v1.GetAclRequest
+	15, // 64: rollcall.v1.Tree.SetAcl:input_type -> rollcall.v1.SetAclRequest
+	16, // 65: rollcall.v1.Tree.History:input_type -> rollcall.v1.HistoryRequest
+	20, // 66: rollcall.v1.Tree.ListDeleted:input_type -> rollcall.v1.ListDeletedRequest
+	23, // 67: rollcall.v1.Tree.PurgeHistory:input_type -> rollcall.v1.PurgeHistoryRequest
+	25, // 68: rollcall.v1.Tree.Quotas:input_type -> rollcall.v1.QuotasRequest
+	28, // 69: rollcall.v1.Tree.SetQuota:input_type -> rollcall.v1.SetQuotaRequest
+	30, // 70: rollcall.v1.Tree.SetStorageQuota:input_type -> rollcall.v1.SetStorageQuotaRequest
+	41, // 71: rollcall.v1.Tree.Transact:input_type -> rollcall.v1.TransactRequest
+	44, // 72: rollcall.v1.Tree.Watch:input_type -> rollcall.v1.WatchRequest
+	8,  // 73: rollcall.v1.Tree.Create:output_type -> rollcall.v1.CreateResponse
+	10, // 74: rollcall.v1.Tree.Set:output_type -> rollcall.v1.SetResponse
+	12, // 75: rollcall.v1.Tree.Delete:output_type -> rollcall.v1.DeleteResponse
+	33, // 76: rollcall.v1.Tree.Get:output_type -> rollcall.v1.GetResponse
+	36, // 77: rollcall.v1.Tree.List:output_type -> rollcall.v1.ListResponse
+	14, // 78: rollcall.v1.Tree.GetAcl:output_type -> rollcall.v1.GetAclResponse
+	10, // 79: rollcall.v1.Tree.SetAcl:output_type -> rollcall.v1.SetResponse
+	19, // 80: rollcall.v1.Tree.History:output_type -> rollcall.v1.HistoryResponse
+	22, // 81: rollcall.v1.Tree.ListDeleted:output_type -> rollcall.v1.ListDeletedResponse
+	24, // 82: rollcall.v1.Tree.PurgeHistory:output_type -> rollcall.v1.PurgeHistoryResponse
+	27, // 83: rollcall.v1.Tree.Quotas:output_type -> rollcall.v1.QuotasResponse
+	29, // 84: rollcall.v1.Tree.SetQuota:output_type -> rollcall.v1.SetQuotaResponse
+	31, // 85: rollcall.v1.Tree.SetStorageQuota:output_type -> rollcall.v1.SetStorageQuotaResponse
+	42, // 86: rollcall.v1.Tree.Transact:output_type -> rollcall.v1.TransactResponse
+	51, // 87: rollcall.v1.Tree.Watch:output_type -> rollcall.v1.WatchResponse
+	73, // [73:88] is the sub-list for method output_type
+	58, // [58:73] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_rollcall_v1_tree_proto_init() }
@@ -4781,7 +5151,10 @@ func file_rollcall_v1_tree_proto_init() {
 	file_rollcall_v1_tree_proto_msgTypes[11].OneofWrappers = []any{
 		(*SetAclRequest_Version)(nil),
 	}
-	file_rollcall_v1_tree_proto_msgTypes[30].OneofWrappers = []any{
+	file_rollcall_v1_tree_proto_msgTypes[13].OneofWrappers = []any{
+		(*NodeVersion_Flags)(nil),
+	}
+	file_rollcall_v1_tree_proto_msgTypes[33].OneofWrappers = []any{
 		(*Guard_Exists)(nil),
 		(*Guard_Version)(nil),
 		(*Guard_CreateRevision)(nil),
@@ -4790,35 +5163,36 @@ func file_rollcall_v1_tree_proto_init() {
 		(*Guard_Data)(nil),
 		(*Guard_ChildrenRevision)(nil),
 	}
-	file_rollcall_v1_tree_proto_msgTypes[32].OneofWrappers = []any{
+	file_rollcall_v1_tree_proto_msgTypes[36].OneofWrappers = []any{
 		(*Operation_Create)(nil),
 		(*Operation_Set)(nil),
 		(*Operation_Delete)(nil),
 		(*Operation_AdvanceCounters)(nil),
+		(*Operation_SetKey)(nil),
 	}
-	file_rollcall_v1_tree_proto_msgTypes[35].OneofWrappers = []any{
+	file_rollcall_v1_tree_proto_msgTypes[39].OneofWrappers = []any{
 		(*OperationResult_Create)(nil),
 		(*OperationResult_Set)(nil),
 		(*OperationResult_Delete)(nil),
 	}
-	file_rollcall_v1_tree_proto_msgTypes[36].OneofWrappers = []any{
+	file_rollcall_v1_tree_proto_msgTypes[40].OneofWrappers = []any{
 		(*WatchRequest_Snapshot)(nil),
 		(*WatchRequest_AfterRevision)(nil),
 	}
-	file_rollcall_v1_tree_proto_msgTypes[37].OneofWrappers = []any{
+	file_rollcall_v1_tree_proto_msgTypes[41].OneofWrappers = []any{
 		(*Event_ProtocolData)(nil),
 	}
-	file_rollcall_v1_tree_proto_msgTypes[39].OneofWrappers = []any{
+	file_rollcall_v1_tree_proto_msgTypes[43].OneofWrappers = []any{
 		(*HealthCheck_RecheckRevision)(nil),
 	}
-	file_rollcall_v1_tree_proto_msgTypes[43].OneofWrappers = []any{
+	file_rollcall_v1_tree_proto_msgTypes[47].OneofWrappers = []any{
 		(*WatchResponse_Snapshot)(nil),
 		(*WatchResponse_Events)(nil),
 		(*WatchResponse_Bookmark)(nil),
 		(*WatchResponse_Stale)(nil),
 		(*WatchResponse_Live)(nil),
 	}
-	file_rollcall_v1_tree_proto_msgTypes[46].OneofWrappers = []any{
+	file_rollcall_v1_tree_proto_msgTypes[50].OneofWrappers = []any{
 		(*SnapshotNode_ProtocolData)(nil),
 	}
 	type x struct{}
@@ -4827,7 +5201,7 @@ func file_rollcall_v1_tree_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_rollcall_v1_tree_proto_rawDesc), len(file_rollcall_v1_tree_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   50,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

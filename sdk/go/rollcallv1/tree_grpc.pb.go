@@ -38,6 +38,7 @@ const (
 	Tree_GetAcl_FullMethodName          = "/rollcall.v1.Tree/GetAcl"
 	Tree_SetAcl_FullMethodName          = "/rollcall.v1.Tree/SetAcl"
 	Tree_History_FullMethodName         = "/rollcall.v1.Tree/History"
+	Tree_ListDeleted_FullMethodName     = "/rollcall.v1.Tree/ListDeleted"
 	Tree_PurgeHistory_FullMethodName    = "/rollcall.v1.Tree/PurgeHistory"
 	Tree_Quotas_FullMethodName          = "/rollcall.v1.Tree/Quotas"
 	Tree_SetQuota_FullMethodName        = "/rollcall.v1.Tree/SetQuota"
@@ -69,6 +70,8 @@ type TreeClient interface {
 	// Returns the current and previous values of a path, newest first. The history is retained after
 	// the node is deleted.
 	History(ctx context.Context, in *HistoryRequest, opts ...grpc.CallOption) (*HistoryResponse, error)
+	// Lists the deleted nodes of a subtree whose last value the history retains, in path order.
+	ListDeleted(ctx context.Context, in *ListDeletedRequest, opts ...grpc.CallOption) (*ListDeletedResponse, error)
 	// Purges previous values of a path, for example a leaked secret. This is an audited operator
 	// action.
 	PurgeHistory(ctx context.Context, in *PurgeHistoryRequest, opts ...grpc.CallOption) (*PurgeHistoryResponse, error)
@@ -175,6 +178,16 @@ func (c *treeClient) History(ctx context.Context, in *HistoryRequest, opts ...gr
 	return out, nil
 }
 
+func (c *treeClient) ListDeleted(ctx context.Context, in *ListDeletedRequest, opts ...grpc.CallOption) (*ListDeletedResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListDeletedResponse)
+	err := c.cc.Invoke(ctx, Tree_ListDeleted_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *treeClient) PurgeHistory(ctx context.Context, in *PurgeHistoryRequest, opts ...grpc.CallOption) (*PurgeHistoryResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PurgeHistoryResponse)
@@ -267,6 +280,8 @@ type TreeServer interface {
 	// Returns the current and previous values of a path, newest first. The history is retained after
 	// the node is deleted.
 	History(context.Context, *HistoryRequest) (*HistoryResponse, error)
+	// Lists the deleted nodes of a subtree whose last value the history retains, in path order.
+	ListDeleted(context.Context, *ListDeletedRequest) (*ListDeletedResponse, error)
 	// Purges previous values of a path, for example a leaked secret. This is an audited operator
 	// action.
 	PurgeHistory(context.Context, *PurgeHistoryRequest) (*PurgeHistoryResponse, error)
@@ -316,6 +331,9 @@ func (UnimplementedTreeServer) SetAcl(context.Context, *SetAclRequest) (*SetResp
 }
 func (UnimplementedTreeServer) History(context.Context, *HistoryRequest) (*HistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method History not implemented")
+}
+func (UnimplementedTreeServer) ListDeleted(context.Context, *ListDeletedRequest) (*ListDeletedResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListDeleted not implemented")
 }
 func (UnimplementedTreeServer) PurgeHistory(context.Context, *PurgeHistoryRequest) (*PurgeHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PurgeHistory not implemented")
@@ -500,6 +518,24 @@ func _Tree_History_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Tree_ListDeleted_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListDeletedRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TreeServer).ListDeleted(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Tree_ListDeleted_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TreeServer).ListDeleted(ctx, req.(*ListDeletedRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Tree_PurgeHistory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PurgeHistoryRequest)
 	if err := dec(in); err != nil {
@@ -639,6 +675,10 @@ var Tree_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "History",
 			Handler:    _Tree_History_Handler,
+		},
+		{
+			MethodName: "ListDeleted",
+			Handler:    _Tree_ListDeleted_Handler,
 		},
 		{
 			MethodName: "PurgeHistory",

@@ -30,6 +30,7 @@ import { createHostMethods } from './host-methods.js';
 import { createQueueMethods } from './queue-methods.js';
 import { createRegionMethods } from './region-methods.js';
 import { createReleaseMethods } from './release-methods.js';
+import { createRestoreMethods } from './restore-methods.js';
 
 /**
  * Factory for a group of admin methods. Parameter types are inferred from the public `Admin`
@@ -48,6 +49,7 @@ export function createAdminApi(rpc: AdminRpc, namespace: string): api.Admin {
     ...createOverrideMethods(rpc),
     ...createHostMethods(rpc),
     ...createQueueMethods(rpc),
+    ...createRestoreMethods(rpc),
     ...createRegionMethods(rpc),
     ...createTrafficMethods(rpc),
     ...createPrimaryMethods(rpc),

@@ -5,6 +5,7 @@
 
 import type { InstanceExplanation } from '../../common/catalog/routing.js';
 import type {
+  DeletedNode,
   Namespace,
   PurgeHistoryResponse,
   Quota,
@@ -346,6 +347,46 @@ export interface Admin {
    * Raft logs for a while, and in existing backups.
    */
   purgeHistory(path: string, options?: PurgeHistoryOptions): Promise<PurgeHistoryResult>;
+  /**
+   * Lists the deleted nodes of a subtree whose last value the history retains, in path order. It
+   * omits the paths that have a node again, and the values that the client may not read.
+   */
+  deletedNodes(path: string, options?: DeletedNodesOptions): Promise<readonly DeletedNode[]>;
+  /**
+   * Writes the value that `revision` wrote to a path again, with the flags of a Consul key. It
+   * creates a deleted node with its ACL, and missing parents empty. Fails with NO_NODE if the history
+   * does not retain the value, and with BAD_VERSION if the node changes meanwhile.
+   */
+  restoreValue(
+    path: string,
+    revision: RevisionNumber,
+    options?: RestoreValueOptions,
+  ): Promise<RestoreValueResult>;
+}
+
+export type { DeletedNode };
+
+/** Options for `Admin.deletedNodes`. */
+export interface DeletedNodesOptions extends CallOptions {
+  /** Lists only the nodes that the change of this revision has deleted. Default: all. */
+  readonly deleteRevision?: RevisionNumber | undefined;
+}
+
+/** Options for `Admin.restoreValue`. */
+export interface RestoreValueOptions extends CallOptions, AuditInfo {
+  /**
+   * Fails with BAD_VERSION unless the current value is from this revision. 0 means that the node
+   * must not exist.
+   */
+  readonly ifRevision?: RevisionNumber | undefined;
+}
+
+/** Result of `Admin.restoreValue`. */
+export interface RestoreValueResult {
+  /** The node's new version. */
+  readonly version: number;
+  /** The revision of the write. */
+  readonly revision: RevisionNumber;
 }
 
 /** Options for `Admin.hosts`. */
@@ -358,7 +399,7 @@ export interface HostsOptions extends CallOptions {
 
 /** Options for `Admin.audit`. */
 export interface AuditOptions extends CallOptions {
-  /** If true, also lists changes that replaced or deleted a value retained in the value history. */
+  /** If true, also lists operators' changes to nodes, and those that the value history retains. */
   readonly values?: boolean | undefined;
 }
 

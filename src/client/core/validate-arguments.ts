@@ -411,6 +411,15 @@ const OPTIONS_BY_CALL = {
     fields: true,
   } satisfies OptionSchemaFor<api.ServiceSettingsInput>,
   audit: { ...CALL_OPTIONS, values: true } satisfies OptionSchemaFor<api.AuditOptions>,
+  deletedNodes: {
+    ...CALL_OPTIONS,
+    deleteRevision: true,
+  } satisfies OptionSchemaFor<api.DeletedNodesOptions>,
+  restoreValue: {
+    ...CALL_OPTIONS,
+    ...AUDIT_OPTIONS,
+    ifRevision: true,
+  } satisfies OptionSchemaFor<api.RestoreValueOptions>,
   purgeHistory: {
     ...CALL_OPTIONS,
     ...AUDIT_OPTIONS,

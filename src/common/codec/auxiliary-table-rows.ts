@@ -293,6 +293,7 @@ const ROW_CODECS: {
       actor: text(AUDIT_ACTOR_BYTES_MAX),
       reason: TEXT,
       changes: trailing(text(AUDIT_CHANGES_BYTES_MAX)),
+      otherNodes: trailing(COUNT),
     }),
   ],
   rule: [

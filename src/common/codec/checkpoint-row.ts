@@ -5,7 +5,12 @@
  * throws.
  */
 
-import type { ChangeAuthor } from '../model/audit-records.js';
+import {
+  type ChangeAuthor,
+  HISTORY_FLAGS_VERSION,
+  isValueAction,
+  NODE_AUDIT_VERSION,
+} from '../model/audit-records.js';
 import {
   FORMER_PRIMARIES_VERSION,
   RECHECK_VERSION,
@@ -205,11 +210,12 @@ export function writeValueHistoryKey(metadata: ValueHistoryMetadata, writer: Byt
  * old node after it.
  */
 export function writeValueHistoryHeader(metadata: ValueHistoryMetadata, writer: ByteWriter): void {
-  writer.u8(ROW_FORMAT);
+  writer.u8(getValueHistoryFormat(metadata));
   writer.text(metadata.path);
   writer.varint(metadata.time);
   writer.bool(metadata.isDeleted);
   writer.block(encodeAuthor(metadata.by));
+  if (metadata.flags !== undefined) writer.text(metadata.flags);
 }
 
 export function writeRowValue(row: StateRow, writer: ByteWriter): void {
@@ -305,7 +311,13 @@ function getSessionFormat(row: Omit<SessionRow, 'window'>): number {
   return omitLabelDelegator(row).delegator === undefined ? ROW_FORMAT : DELEGATOR_VERSION;
 }
 
+function getValueHistoryFormat({ flags }: ValueHistoryMetadata): number {
+  return flags === undefined ? ROW_FORMAT : HISTORY_FLAGS_VERSION;
+}
+
 function getRowFormat(row: StateRow): number {
+  if (row.table === 'past') return getValueHistoryFormat(row);
+  if (row.table === 'audit' && isValueAction(row.action)) return NODE_AUDIT_VERSION;
   if (row.table === 'session') return getSessionFormat(row);
   if (row.table === 'formerPrimaries') return FORMER_PRIMARIES_VERSION;
   if (row.table === 'tagHistory') return TAG_HISTORY_VERSION;
@@ -334,7 +346,7 @@ function readRowFields(key: ByteReader, value: ByteReader, format: number): Stat
     case VERSION_TABLE:
       return { table: 'version', version: value.varint(), isAuto: value.bool() };
     case VALUE_HISTORY_TABLE:
-      return readValueHistoryRow(key, value);
+      return readValueHistoryRow(key, value, format);
     default: {
       const tableName = RECORD_TABLE_NAMES.find((name) => RECORD_TABLES[name] === table);
       return readRecordRow(tableName ?? key.fail('unknown table'), key, value);
@@ -427,6 +439,8 @@ export interface ValueHistoryMetadata {
   readonly isDeleted: boolean;
   /** The author of the change that replaced the value. */
   readonly by: ChangeAuthor;
+  /** The flags that a Consul key had with the value. */
+  readonly flags?: string | undefined;
 }
 
 /** A previous value of a node. Keys sort in the order in which the values were replaced. */
@@ -436,7 +450,7 @@ export interface ValueHistoryRow extends ValueHistoryMetadata {
   readonly node: Uint8Array;
 }
 
-function readValueHistoryRow(key: ByteReader, value: ByteReader): ValueHistoryRow {
+function readValueHistoryRow(key: ByteReader, value: ByteReader, format: number): ValueHistoryRow {
   const revision = asRevision(readBigEndian(key));
   const ordinal = readBigEndian(key);
   const path = value.text();
@@ -444,10 +458,11 @@ function readValueHistoryRow(key: ByteReader, value: ByteReader): ValueHistoryRo
   const time = value.varint();
   const isDeleted = value.bool();
   const by = readAuthor(value) ?? value.fail('value history row has no author');
+  const flags = format === HISTORY_FLAGS_VERSION && { flags: value.text(TEXT_BYTES_MAX) };
   const node = value.raw(value.remaining);
   if (readNodeDataLength(node) === undefined)
     value.fail('value history row contains an invalid node row');
-  return { table: 'past', path, revision, ordinal, time, isDeleted, by, node };
+  return { table: 'past', path, revision, ordinal, time, isDeleted, by, ...flags, node };
 }
 
 /** Returns the data length of an encoded node row, or undefined if the row is malformed. */

@@ -61,6 +61,7 @@ export interface Messages {
   Delegator: sessions.Delegator;
   DeleteRequest: tree.DeleteRequest;
   DeleteResponse: tree.DeleteResponse;
+  DeletedNode: tree.DeletedNode;
   Departure: catalog.Departure;
   DeparturesRequest: catalog.DeparturesRequest;
   DeparturesResponse: catalog.DeparturesResponse;
@@ -135,6 +136,8 @@ export interface Messages {
   LeaderEvent: cluster.LeaderEvent;
   Lease: coordination.Lease;
   LeaseRequest: coordination.LeaseRequest;
+  ListDeletedRequest: tree.ListDeletedRequest;
+  ListDeletedResponse: tree.ListDeletedResponse;
   ListRequest: tree.ListRequest;
   ListResponse: tree.ListResponse;
   ListSessionsRequest: sessions.ListSessionsRequest;
@@ -233,6 +236,7 @@ export interface Messages {
   SessionEnded: sessions.SessionEnded;
   SessionInfo: sessions.SessionInfo;
   SetAclRequest: tree.SetAclRequest;
+  SetKeyRequest: tree.SetKeyRequest;
   SetOverrideRequest: catalog.SetOverrideRequest;
   SetOverrideResponse: catalog.SetOverrideResponse;
   SetQuotaRequest: tree.SetQuotaRequest;

@@ -22,6 +22,8 @@ export type Tree = {
    * the node is deleted.
    */
   readonly History: Method<HistoryRequest, HistoryResponse>;
+  /** Lists the deleted nodes of a subtree whose last value the history retains, in path order. */
+  readonly ListDeleted: Method<ListDeletedRequest, ListDeletedResponse>;
   /**
    * Purges previous values of a path, for example a leaked secret. This is an audited operator
    * action.
@@ -241,6 +243,9 @@ export interface NodeVersion {
   readonly acl: readonly AclEntry[];
   /** Describes how the value was replaced or deleted. Unset for the current value. */
   readonly end: Replacement | undefined;
+  readonly flags: string | undefined;
+  /** Name of the oneof field that is set. */
+  readonly flagsSet?: 'flags';
 }
 
 /** The change that replaced or deleted a value. */
@@ -257,6 +262,37 @@ export interface HistoryResponse {
   /** The values, newest first. The list stops before the first value that the caller may not read. */
   readonly values: readonly NodeVersion[];
   readonly revision: number;
+}
+
+export interface ListDeletedRequest {
+  /** The root of the subtree, which need not exist. */
+  readonly path: string;
+  readonly consistency: number;
+  readonly minRevision: number;
+  /** Page size in nodes, at most 1000 (0 means 1000). */
+  readonly limit: number;
+  /** Pagination cursor: the `next_after` of the previous response. */
+  readonly after: string;
+  /** If not 0, lists only the nodes that the change of this revision has deleted. */
+  readonly deleteRevision: number;
+}
+
+/** A path that has no node now, and the value with which its node was deleted. */
+export interface DeletedNode {
+  readonly path: string;
+  /** Revision of the write that stored the value. It identifies the value in the history. */
+  readonly revision: number;
+  readonly dataLength: number;
+  /** The deletion. */
+  readonly end: Replacement | undefined;
+}
+
+export interface ListDeletedResponse {
+  /** The nodes whose value the caller may read. */
+  readonly nodes: readonly DeletedNode[];
+  readonly revision: number;
+  /** Cursor for the next page, or empty on the last page. */
+  readonly nextAfter: string;
 }
 
 export interface PurgeHistoryRequest {
@@ -411,13 +447,26 @@ export interface AdvanceCountersRequest {
   readonly createCount: number;
 }
 
+/**
+ * Writes the value and the flags of a Consul key, and leaves its lock as it is. The result is a
+ * CreateResponse if the node was missing, and otherwise a SetResponse.
+ */
+export interface SetKeyRequest {
+  /** A path below /kv. */
+  readonly path: string;
+  readonly data: Uint8Array;
+  /** An unsigned 64-bit integer in decimal. */
+  readonly flags: string;
+}
+
 export interface Operation {
   readonly create: CreateRequest | undefined;
   readonly set: SetRequest | undefined;
   readonly delete: DeleteRequest | undefined;
   readonly advanceCounters: AdvanceCountersRequest | undefined;
+  readonly setKey: SetKeyRequest | undefined;
   /** Name of the oneof field that is set. */
-  readonly operation?: 'create' | 'set' | 'delete' | 'advanceCounters';
+  readonly operation?: 'create' | 'set' | 'delete' | 'advanceCounters' | 'setKey';
 }
 
 export interface TransactRequest {

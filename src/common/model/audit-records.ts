@@ -6,6 +6,12 @@ import type { MemberId, Revision, SessionId } from './id-types.js';
 import type { LeaveReason } from './instance.js';
 import type { AclEntry } from './node.js';
 
+/** The cluster version from which the audit log has entries for changes to nodes. */
+export const NODE_AUDIT_VERSION = 15;
+
+/** The cluster version from which the value history records the flags of a Consul key. */
+export const HISTORY_FLAGS_VERSION = 15;
+
 /** The actor who made a change and the reason given for it. Both may be empty. */
 export interface ChangeAuthor {
   /**
@@ -35,6 +41,8 @@ export interface NodeVersion extends ChangeAuthor {
    * the time.
    */
   readonly acl: readonly AclEntry[];
+  /** The flags of a Consul key. Absent for other nodes, and if they were not recorded. */
+  readonly flags?: string;
   /** The change that replaced this value, or undefined for the current value. */
   readonly end: Replacement | undefined;
 }
@@ -45,6 +53,15 @@ export interface Replacement extends ChangeAuthor {
   readonly time: number;
   /** True if the node was deleted, false if its value was overwritten. */
   readonly isDeleted: boolean;
+}
+
+/** A path without a node, for which the value history has the value that was deleted. */
+export interface DeletedNode {
+  readonly path: string;
+  /** The revision that wrote the value. */
+  readonly revision: Revision;
+  readonly dataLength: number;
+  readonly end: Replacement;
 }
 
 /**
@@ -148,11 +165,15 @@ export type AuditAction =
  */
 export type ValueAction = 'change' | 'delete';
 
+export function isValueAction(action: string): action is ValueAction {
+  return action === 'change' || action === 'delete';
+}
+
 /**
  * All audited actions. Append only: the index of an action is its numeric code in stored audit
  * rows.
  */
-export const AUDIT_ACTIONS: readonly AuditAction[] = [
+export const AUDIT_ACTIONS: readonly (AuditAction | ValueAction)[] = [
   'drain',
   'deregister',
   'undrain',
@@ -171,34 +192,42 @@ export const AUDIT_ACTIONS: readonly AuditAction[] = [
   'regionRemove',
   'storageQuota',
   'block',
+  'change',
+  'delete',
 ];
 
 /**
  * Audited actions that change access control or cluster membership. Entries for other actions never
  * evict these from the audit log.
  */
-export const SECURITY_CRITICAL_ACTIONS: ReadonlySet<AuditAction> = new Set([
+export const SECURITY_CRITICAL_ACTIONS: ReadonlySet<AuditAction | ValueAction> = new Set([
   ...MEMBERSHIP_AUDIT_ACTIONS,
   'access',
   'namespace',
 ]);
 
-/** An audit log entry as returned to clients: an operator action or a value change. */
-export type DisplayedAuditEntry = Omit<AuditEntry, 'action'> & {
-  readonly action: AuditAction | ValueAction;
-};
+/** An audit log entry as returned to clients. Its subject includes the count of other nodes. */
+export interface DisplayedAuditEntry extends Omit<AuditEntry, 'otherNodes'> {
+  /** For a change to nodes: the topmost of their paths. */
+  readonly path?: string;
+}
 
 /** An audit log entry that records one operator action. */
 export interface AuditEntry extends ChangeAuthor {
   readonly revision: Revision;
   /** When the action was applied, in Unix milliseconds by the leader's clock. */
   readonly time: number;
-  readonly action: AuditAction;
+  readonly action: AuditAction | ValueAction;
   /**
    * The target of the action: "service/id", a service, a host, a path, a session id, a member name, an
    * access rule or a namespace.
    */
   readonly subject: string;
-  /** The old and new values of a change to settings, such as "policy: p2c → random". */
+  /**
+   * The old and new values of a change to settings, such as "policy: p2c → random", or the session
+   * from which a deletion took a node.
+   */
   readonly changes?: string;
+  /** For a change to nodes: how many it has affected besides the subject. It needs `changes`. */
+  readonly otherNodes?: number;
 }

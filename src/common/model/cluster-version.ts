@@ -33,6 +33,7 @@ const VERSION_FEATURES: readonly string[] = [
   'a put creates a node and its parents in one write; ' +
     'callers share the penalty of a faulty server; ' +
     'a grant, a promotion, the drain or removal of a host and the revocation of a session can be conditional; ' +
+    "the audit log records every operator's change to a node, and the value history a key's flags; " +
     'an agent keeps the Consul registration of an expired JWT while any of its groups may register it; ' +
     'an ID that left without the primary tag and returns with it has gained it',
 ];

@@ -3,6 +3,7 @@
  * sessions that have no connection, and that a client names by a UUID.
  */
 import type { SessionId } from './id-types.js';
+import { extractNamespaceRoot, qualifyPath } from './namespace.js';
 
 /** The node below which the keys are stored. */
 export const KV_ROOT = '/kv';
@@ -17,6 +18,16 @@ export const LOCK_DELAY_MS_MAX = 60_000;
  * is twice Patroni's default lease, and also covers the session and lock-delay of `consul lock`.
  */
 export const RESTORE_LOCK_DELAY_MS = 60_000;
+
+/** Returns whether a path, with or without a namespace's root, is that of a key. */
+export function isKeyPath(path: string): boolean {
+  return path.startsWith(`${qualifyPath(extractNamespaceRoot(path), KV_ROOT)}/`);
+}
+
+/** Returns flags in canonical decimal form, or undefined if they are no unsigned 64-bit integer. */
+export function normalizeFlags(text: string): string | undefined {
+  return /^\d{1,20}$/.test(text) && BigInt(text) < 2n ** 64n ? String(BigInt(text)) : undefined;
+}
 
 export interface KeyLock {
   /** The UUID of the session that holds the lock, or an empty string. */

@@ -42,6 +42,8 @@ export interface ViewMetadata {
   readonly actor: string;
   /** The viewer's roles in the namespace. Empty unless access control is enforced. */
   readonly roles: readonly string[];
+  /** A hash of the viewer's grants. When it changes, cached views may show too much. */
+  readonly grantsHash: string;
   /** The viewer's permissions on the resources in this view. */
   readonly may: {
     /** Whether the viewer may drain and deregister instances and revoke sessions. */
@@ -436,30 +438,40 @@ export interface ValueVersion {
   readonly actor: string;
   readonly reason: string;
   readonly bytes: number;
-  /** Set if an ACL restricted the node while it had this value. */
-  readonly hasAcl?: true;
   /** Set if the node was deleted while it had this value. */
   readonly deletion?: { readonly time: number; readonly actor: string; readonly reason: string };
 }
 
+/** What the deletion of a node or a subtree would cost. */
+export interface DeleteImpact {
+  /** The number of nodes whose value is not empty. */
+  readonly values: number;
+  /** Why the value history would not keep all of these values. Absent if it would. */
+  readonly lossReason?: string;
+  readonly ephemeralNodes: number;
+}
+
+/** A deleted node whose last value can be restored. */
+export interface DeletedNodeRow extends Pick<ValueVersion, 'revision' | 'bytes'> {
+  readonly path: string;
+  readonly deletion: { readonly revision: number; readonly time: number; readonly actor: string };
+}
+
 /** What a recursive delete would remove. */
-export interface SubtreeSummary {
+export interface SubtreeSummary extends DeleteImpact {
   /** The number of nodes, including the topmost. */
   readonly nodes: number;
   readonly children: number;
   /** The names of the first ten children. */
   readonly firstNames: readonly string[];
-  /** The number of nodes whose value is not empty. */
-  readonly values: number;
-  /** Whether the value history has room for all of these values. */
-  readonly isRestorable: boolean;
   /** The revision of the last change in the subtree, on which a delete is conditional. */
   readonly revision: number;
 }
 
 /**
  * The tree browser view. Query parameters: `path`; `find`, a substring of a name or of a value
- * below `path`; `after`, the `next` of the previous page; and `subtree=true`.
+ * below `path`; `after`, the `next` of the previous page; `subtree=true`; and `deleted`, the
+ * revision of a deletion.
  */
 export interface TreeView extends WithViewMetadata {
   /** The lock, semaphore, election or group to which the node belongs. */
@@ -470,19 +482,18 @@ export interface TreeView extends WithViewMetadata {
   /**
    * The node's current value. Undefined if the node does not exist or is hidden from the viewer.
    */
-  readonly value?: ValueVersion & {
-    readonly kind: string;
-    /**
-     * The value as text. Undefined if it is binary, not readable by the viewer, or larger than 64
-     * KiB. The API returns the raw bytes.
-     */
-    readonly text?: string;
-    /** The number of all children, whichever are listed. */
-    readonly children: number;
-    /** Whether the value history has room for the value. */
-    readonly isRestorable: boolean;
-    readonly mayWrite: boolean;
-  };
+  readonly value?: ValueVersion &
+    DeleteImpact & {
+      readonly kind: string;
+      /**
+       * The value as text. Undefined if it is binary, not readable by the viewer, or larger than 64
+       * KiB. The API returns the raw bytes.
+       */
+      readonly text?: string;
+      /** The number of all children, whichever are listed. */
+      readonly children: number;
+      readonly mayWrite: boolean;
+    };
   /** The value history, newest first. It begins with the current value, if the node exists. */
   readonly history: readonly ValueVersion[];
   /** Up to 200 children, or the matches in the subtree if `find` is set. */
@@ -497,6 +508,8 @@ export interface TreeView extends WithViewMetadata {
   readonly grantedPaths: readonly string[];
   /** Present if the query has `subtree=true`. */
   readonly subtree?: SubtreeSummary;
+  /** Up to 200 nodes of the query's deletion, or else those in the subtree of an absent node. */
+  readonly deleted?: { readonly nodes: readonly DeletedNodeRow[]; readonly hasMore: boolean };
 }
 
 /**

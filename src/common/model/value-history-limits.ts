@@ -10,18 +10,3 @@ export const VALUE_HISTORY_PATH_BYTES_MAX = 256 * 1024;
  * for that much takes about 10 ms.
  */
 export const VALUE_HISTORY_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
-
-/** An allowance for what an entry holds besides the value: its author, reason, ACL and overhead. */
-const METADATA_BYTES = 4 * 1024;
-
-/**
- * Returns whether the history has room for values of these sizes when one change deletes them. It
- * errs towards false.
- */
-export function fitsValueHistory(sizes: readonly number[]): boolean {
-  const entrySizes = sizes.map((bytes) => bytes + METADATA_BYTES);
-  return (
-    entrySizes.every((bytes) => bytes <= VALUE_HISTORY_PATH_BYTES_MAX) &&
-    entrySizes.reduce((sum, bytes) => sum + bytes, 0) <= VALUE_HISTORY_CHANGE_BYTES_MAX
-  );
-}

@@ -31,7 +31,10 @@ export const CLUSTER_OPERATIONS: OperationsOf<wire.Services['Cluster'], MemberLo
     (result) => {
       const entries = truncateToPageSize(result.entries);
       const more = result.more || entries.length < result.entries.length;
-      return { entries, nextBefore: more ? (entries.at(-1)?.revision ?? 0) : 0 };
+      return {
+        entries: entries.map(({ path: _, ...entry }) => entry),
+        nextBefore: more ? (entries.at(-1)?.revision ?? 0) : 0,
+      };
     },
     ({ before }) => before,
   ),

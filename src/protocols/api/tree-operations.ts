@@ -1,7 +1,7 @@
 /** API operations on tree nodes: data, children, ACLs, value history, quotas and watches. */
 import type * as wire from '../../common/gen/index.js';
 import { unreachable } from '../../common/lib/assert.js';
-import type { NodeVersion } from '../../common/model/audit-records.js';
+import type { NodeVersion, Replacement } from '../../common/model/audit-records.js';
 import {
   ANY_VERSION,
   type CommandBody,
@@ -16,6 +16,7 @@ import {
 import type { CreatedOutcome, TransactResult } from '../../common/model/command-outcome.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { asRevision, asSessionId, type Revision } from '../../common/model/id-types.js';
+import { normalizeFlags } from '../../common/model/key-locks.js';
 import type { AclEntry } from '../../common/model/node.js';
 import { lastPathSegment, validatePath } from '../../common/model/path.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
@@ -91,6 +92,22 @@ export const TREE_OPERATIONS: OperationsOf<wire.Services['Tree'], 'Watch'> = {
     'history',
     ({ path }) => checkPath(path) ?? { type: 'history', path },
     ({ values }) => ({ values: values.map(toNodeVersionMessage) }),
+  ),
+  ListDeleted: readOperation(
+    'deletedNodes',
+    ({ path, after, limit, deleteRevision }) =>
+      checkPath(path) ??
+      checkPath(after || path) ?? {
+        type: 'deletedNodes',
+        path,
+        after,
+        limit,
+        deleteRevision: asRevision(deleteRevision),
+      },
+    ({ nodes, more }) => ({
+      nodes: nodes.map((node) => ({ ...node, end: toReplacementMessage(node.end) })),
+      nextAfter: more ? nodes.at(-1)!.path : '',
+    }),
   ),
   PurgeHistory: writeOperation(
     ({ path, value, actor, reason }) => {
@@ -190,6 +207,12 @@ function toTransactOperation(message: wire.Operation): TransactOperation | Rollc
       const { path, version, createCount } = message.advanceCounters!;
       return { kind: 'raise', path, version, createCount };
     }
+    case 'setKey': {
+      const { path, data, flags: text } = message.setKey!;
+      const flags = normalizeFlags(text);
+      if (flags !== undefined) return { kind: 'setKey', path, data, flags };
+      return invalidArgument(`flags must be an integer from 0 to 2^64 - 1, got "${text}"`);
+    }
     default:
       return invalidArgument('an operation of the transaction is not set');
   }
@@ -249,9 +272,11 @@ function toOperationResult(
 }
 
 function toNodeVersionMessage({ end, ...value }: NodeVersion): Outgoing<wire.NodeVersion> {
-  if (end === undefined) return value;
-  const { isDeleted, ...rest } = end;
-  return { ...value, end: { ...rest, deleted: isDeleted } };
+  return end === undefined ? value : { ...value, end: toReplacementMessage(end) };
+}
+
+function toReplacementMessage({ isDeleted, ...change }: Replacement): Outgoing<wire.Replacement> {
+  return { ...change, deleted: isDeleted };
 }
 
 function createNoNodeError(): RollcallError {

@@ -11,6 +11,7 @@ import type {
   Verb,
 } from '../../common/model/access.js';
 import type {
+  DeletedNode,
   Departure,
   DisplayedAuditEntry,
   NodeVersion,
@@ -88,6 +89,8 @@ export type Query =
   | PathQuery<'acl'>
   /** The current and previous values of a node. */
   | PathQuery<'history'>
+  /** The deleted nodes of a subtree that can be restored. A `deleteRevision` of 0 selects all. */
+  | (PathQuery<'deletedNodes'> & PageParams & { readonly deleteRevision: Revision })
   | { readonly type: 'quotas' }
   /** All namespaces. Allowed only in the default namespace. */
   | { readonly type: 'namespaces' }
@@ -239,6 +242,7 @@ export type QueryResult =
     }
   /** The node's values, newest first. */
   | { readonly type: 'history'; readonly values: readonly NodeVersion[] }
+  | (PagedResult & { readonly type: 'deletedNodes'; readonly nodes: readonly DeletedNode[] })
   | { readonly type: 'quotas'; readonly quotas: readonly QuotaUsage[] }
   | { readonly type: 'namespaces'; readonly namespaces: readonly NamespaceView[] }
   | { readonly type: 'service'; readonly service: ServiceQueryResult }

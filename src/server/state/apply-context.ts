@@ -4,9 +4,10 @@
  * events are always updated.
  */
 
+import { hasValueHistory } from '../../common/catalog/value-retention.js';
 import { type EncodedAuthor, NO_AUTHOR_BYTES, resolveAuthor } from '../../common/codec/author.js';
 import type { SuspectRow } from '../../common/codec/auxiliary-table-rows.js';
-import { isInServicesTree, isServicesRoot } from '../../common/codec/instance.js';
+import { isServicesRoot } from '../../common/codec/instance.js';
 import type { KeyRow } from '../../common/codec/key-locks.js';
 import type { MutableNodeStat } from '../../common/codec/node-row.js';
 import { LOCAL_MEMBER_IDENTITY } from '../../common/model/access.js';
@@ -18,6 +19,7 @@ import {
 import {
   type AuditAction,
   type ChangeAuthor,
+  HISTORY_FLAGS_VERSION,
   NO_AUTHOR,
 } from '../../common/model/audit-records.js';
 import { DEPARTURE_HOST_VERSION } from '../../common/model/cluster-version.js';
@@ -36,6 +38,7 @@ import {
   type Term,
 } from '../../common/model/id-types.js';
 import type { InstanceExtension } from '../../common/model/instance-extension.js';
+import { isKeyPath, type KeyMetadata, NO_KEY_METADATA } from '../../common/model/key-locks.js';
 import {
   extractNamespaceRoot,
   qualifyName,
@@ -154,6 +157,7 @@ export class ApplyContext {
   /** Overwritten or deleted values to add to the value history. */
   #replacedValues: ReplacedValue[] | undefined = undefined;
   #previousVersions: Map<NodeRecord, PreviousVersion> | undefined = undefined;
+  #previousKeys: Map<string, KeyMetadata> | undefined = undefined;
 
   constructor(
     state: TreeState,
@@ -192,6 +196,11 @@ export class ApplyContext {
     return node.createRevision === this.revision ? undefined : this.#previousVersions?.get(node);
   }
 
+  /** Returns the flags and the lock that a key had before this entry, if the entry has set them. */
+  getPreviousKey(path: string): KeyMetadata | undefined {
+    return this.#previousKeys?.get(path);
+  }
+
   /** Starts a transaction. Changes made from here on can be rolled back. */
   begin(): void {
     this.#undo = [];
@@ -211,6 +220,7 @@ export class ApplyContext {
     this.#departures = undefined;
     this.#replacedValues = undefined;
     this.#previousVersions = undefined;
+    this.#previousKeys = undefined;
     this.#createdCount = 0;
   }
 
@@ -490,6 +500,11 @@ export class ApplyContext {
 
   /** Replaces the metadata of a key. The caller then writes the node, which emits the event. */
   setKeyRow(row: KeyRow): void {
+    this.#previousKeys ??= new Map();
+    this.#previousKeys.getOrInsert(
+      row.path,
+      this.state.keys.getMetadata(row.path) ?? NO_KEY_METADATA,
+    );
     const undo = this.state.keys.set(row);
     this.#undo?.push(undo);
   }
@@ -676,10 +691,16 @@ export class ApplyContext {
         row: { bytes, offset, large },
         isDeleted: newData === undefined,
         by,
+        flags: this.#findReplacedFlags(path),
         isOperatorChange,
       });
     }
     return by.bytes;
+  }
+
+  #findReplacedFlags(path: string): string | undefined {
+    if (this.state.version.current < HISTORY_FLAGS_VERSION || !isKeyPath(path)) return undefined;
+    return (this.getPreviousKey(path) ?? this.state.keys.get(path) ?? NO_KEY_METADATA).flags;
   }
 
   get #author(): EncodedAuthor {
@@ -690,17 +711,6 @@ export class ApplyContext {
     this.state.tracker.touch(node);
     this.#undo?.push(undoChanged(this.state, node));
   }
-}
-
-/**
- * Returns whether the cluster keeps a node's previous values. It does not for ephemeral, TTL and
- * sequential nodes, which are transient, or for instances and service settings, whose changes are
- * recorded in the deregistration history and the audit log.
- */
-function hasValueHistory({ kind, isSequential, path }: NewNode): boolean {
-  return (
-    (kind === 'persistent' || kind === 'container') && !isSequential && !isInServicesTree(path)
-  );
 }
 
 /**

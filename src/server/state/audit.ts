@@ -2,7 +2,7 @@
  * The replicated audit log of recent operator actions, with at most one entry per revision. When it
  * is full, the oldest entry of the actor with the most entries is evicted, so that an actor cannot
  * flush out anyone's entries, including its own, by repeating a harmless action. Access and
- * membership changes have reserved capacity.
+ * membership changes have reserved capacity, and changes to nodes a limited share.
  *
  * Invariant: eviction depends only on the stored rows, because a member that loaded them from a
  * checkpoint must evict the same entries as all other members.
@@ -11,13 +11,17 @@
 import type { AuditRow } from '../../common/codec/checkpoint-row.js';
 import { countBefore } from '../../common/lib/collections/binary-search.js';
 import { parseActorIdentity } from '../../common/model/access.js';
-import { type AuditEntry, SECURITY_CRITICAL_ACTIONS } from '../../common/model/audit-records.js';
+import {
+  type AuditEntry,
+  isValueAction,
+  SECURITY_CRITICAL_ACTIONS,
+} from '../../common/model/audit-records.js';
 import type { Revision } from '../../common/model/id-types.js';
 import { AUDIT_ENTRIES_RESERVED } from '../../common/model/limits.js';
 import { extractNamespaceRoot, qualifyName } from '../../common/model/namespace.js';
 import { ROOT } from '../../common/model/path.js';
 import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
-import { AUDIT_ENTRIES_MAX } from './limits.js';
+import { AUDIT_ENTRIES_MAX, NODE_AUDIT_ENTRIES_MAX } from './limits.js';
 
 type AuditRecord = RetainedRow<AuditRow>;
 
@@ -113,6 +117,7 @@ export class AuditLog {
    */
   #records: AuditRecord[] = [];
   readonly #securityCritical = new AuditPartition();
+  readonly #nodeChanges = new AuditPartition();
   readonly #others = new AuditPartition();
   readonly #tracker: DirtyTracker;
 
@@ -121,19 +126,21 @@ export class AuditLog {
   }
 
   get size(): number {
-    return this.#securityCritical.size + this.#others.size;
+    return this.#securityCritical.size + this.#nodeChanges.size + this.#others.size;
   }
 
   records(): readonly AuditRecord[] {
     return this.#records.filter(isRetained);
   }
 
+  hasEntryAt(revision: Revision): boolean {
+    return this.#records.at(-1)?.row.revision === revision;
+  }
+
   add(entry: AuditEntry): void {
     this.#tracker.markCreated(this.load({ table: 'audit', ...entry }));
     if (this.size <= AUDIT_ENTRIES_MAX) return;
-    const partition =
-      this.#securityCritical.size > AUDIT_ENTRIES_RESERVED ? this.#securityCritical : this.#others;
-    this.#tracker.markRemoved(partition.evictOne());
+    this.#tracker.markRemoved(this.#pickPartitionToEvict().evictOne());
     if (this.#records.length >= 2 * this.size) this.#records = this.#records.filter(isRetained);
   }
 
@@ -141,8 +148,20 @@ export class AuditLog {
   load(row: AuditRow): TrackedRow {
     const record = new RetainedRow(`a${row.revision}`, row);
     this.#records.push(record);
-    (SECURITY_CRITICAL_ACTIONS.has(row.action) ? this.#securityCritical : this.#others).add(record);
+    this.#getPartition(row).add(record);
     return record;
+  }
+
+  #getPartition({ action }: AuditRow): AuditPartition {
+    if (isValueAction(action)) return this.#nodeChanges;
+    return SECURITY_CRITICAL_ACTIONS.has(action) ? this.#securityCritical : this.#others;
+  }
+
+  #pickPartitionToEvict(): AuditPartition {
+    if (this.#nodeChanges.size > NODE_AUDIT_ENTRIES_MAX) return this.#nodeChanges;
+    return this.#securityCritical.size > AUDIT_ENTRIES_RESERVED
+      ? this.#securityCritical
+      : this.#others;
   }
 
   /**
@@ -166,14 +185,6 @@ function isRetained({ isRemoved }: AuditRecord): boolean {
   return !isRemoved;
 }
 
-function toAuditEntry({
-  revision,
-  time,
-  action,
-  subject,
-  actor,
-  reason,
-  changes,
-}: AuditRow): AuditEntry {
-  return { revision, time, action, subject, actor, reason, ...(changes && { changes }) };
+function toAuditEntry({ table: _, changes, ...entry }: AuditRow): AuditEntry {
+  return changes ? { ...entry, changes } : entry;
 }

@@ -53,6 +53,11 @@ export const FIRST_REGISTRATION_AGE_MS_MAX = 5_000;
 export const PERMISSION_CACHE_ENTRIES_MAX = 20_000;
 /** Maximum number of audit log entries: about a year of operator actions for a busy team. */
 export const AUDIT_ENTRIES_MAX = 10_000;
+/**
+ * The share of a full audit log that changes to nodes can take, so that a script which writes a
+ * value every minute does not evict the drains.
+ */
+export const NODE_AUDIT_ENTRIES_MAX = 2_000;
 
 // Limits on the primary records of services.
 /** Maximum number of services with a primary record. Few services of a cluster are databases. */

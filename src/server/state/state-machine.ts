@@ -51,6 +51,7 @@ import {
   SESSION_WINDOWS_SHARE,
 } from './limits.js';
 import { type ManagedPreview, previewManaged } from './managed-preview.js';
+import { auditNodeChanges } from './node-audit.js';
 import { isInstance } from './node-table.js';
 import { endAllSessions, INTERNAL_ENVELOPE } from './placeholder-sessions.js';
 import type { SessionRecord } from './sessions.js';
@@ -285,6 +286,7 @@ export class Tree extends TreeView {
     endDependentSessions(applyContext);
     applyContext.recordDepartures();
     applyContext.recordValueHistory();
+    auditNodeChanges(body, applyContext);
     storeOutcome(applyContext, bodyHash, outcome);
     const { revision } = applyContext;
     if (registered === undefined || outcome.type !== 'attached') return { outcome, revision };

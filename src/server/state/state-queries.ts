@@ -38,7 +38,7 @@ import {
 import type { RegionReader } from '../../common/model/regions.js';
 import type { ServiceNode } from '../../common/model/release.js';
 import { isTtlSessionName, type SessionInfo, type TtlSession } from '../../common/model/session.js';
-import { getVisibleAcl, isAllowedByAcl, isAllowedByEntries } from './acl.js';
+import { getVisibleAcl, isAllowedByAcl } from './acl.js';
 import type { AuditRequest } from './audit.js';
 import { isReapable } from './commands/node-writes.js';
 import type { RecordedDeparture } from './departed-instances.js';
@@ -77,7 +77,12 @@ import type { PlaceholderKind, SessionRecord } from './sessions.js';
 import type { Registrant, TreeState } from './state-tables.js';
 import type { StorageUsage } from './storage-usage.js';
 import { findExpiringTokens } from './token-expiry.js';
-import { type ChangesRequest, decodeNodeVersion } from './value-history.js';
+import type { ChangesRequest } from './value-history.js';
+import {
+  type DeletedNodesRequest,
+  listDeletedNodes,
+  listVisibleValues,
+} from './value-history-reader.js';
 
 /**
  * An empty container or TTL node, which the leader deletes automatically once it has stayed
@@ -475,26 +480,12 @@ export class TreeView {
     return this.state.departures.since(revision);
   }
 
-  /**
-   * Returns the current value at a path, regardless of its ACL, followed by its old values, newest
-   * first. The list stops before the first old value whose ACL did not allow the client to read it.
-   */
   listVisibleValues(path: string, { identities }: AclPrincipal): NodeVersion[] {
-    const { nodes, rbac } = this.state;
-    const isAdmin = rbac.isAdmin(identities, path);
-    const node = nodes.get(path);
-    const allValues = [
-      ...(node === undefined ? [] : [decodeNodeVersion(node)]),
-      ...this.listOldValues(path),
-    ];
-    const firstHiddenIndex = allValues.findIndex(
-      ({ acl, end }) => end && !isAllowedByEntries(acl, READ, identities),
-    );
-    const visibleValues =
-      isAdmin || firstHiddenIndex < 0 ? allValues : allValues.slice(0, firstHiddenIndex);
-    return isAdmin
-      ? visibleValues
-      : visibleValues.map((value) => withVisibleAcl(value, identities));
+    return listVisibleValues(this.state, path, identities);
+  }
+
+  listDeletedNodes(request: DeletedNodesRequest) {
+    return listDeletedNodes(this.state, request);
   }
 
   /**
@@ -502,8 +493,7 @@ export class TreeView {
    * clients that may not read all of them.
    */
   listOldValues(path: string): NodeVersion[] {
-    const values = this.state.valueHistory.listForPath(path).map((record) => record.value());
-    return values.reverse();
+    return this.state.valueHistory.listValues(path);
   }
 
   /** The number of values and the total size of the value history across all paths. */
@@ -761,10 +751,6 @@ export class TreeView {
   get historyBytes(): number {
     return this.state.history.bytes;
   }
-}
-
-function withVisibleAcl(value: NodeVersion, identities: readonly string[]): NodeVersion {
-  return { ...value, acl: getVisibleAcl(value.acl, identities) ?? [] };
 }
 
 function toSessionInfo(session: SessionRecord, { lockSessions, keys }: TreeState): SessionInfo {

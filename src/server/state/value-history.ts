@@ -20,13 +20,13 @@ import {
 import { countBefore } from '../../common/lib/collections/binary-search.js';
 import { type HeapItem, IndexedHeap } from '../../common/lib/collections/indexed-heap.js';
 import {
+  type AuditEntry,
   type ChangeAuthor,
-  type DisplayedAuditEntry,
   NO_AUTHOR,
   type NodeVersion,
   type Replacement,
 } from '../../common/model/audit-records.js';
-import { NO_INDEX, type Revision } from '../../common/model/id-types.js';
+import { asRevision, NO_INDEX, type Revision } from '../../common/model/id-types.js';
 import { extractNamespaceRoot } from '../../common/model/namespace.js';
 import type { AclEntry } from '../../common/model/node.js';
 import { compareNames, ROOT } from '../../common/model/path.js';
@@ -61,7 +61,8 @@ import {
 type ReplacingChange = Pick<ValueHistoryMetadata, 'revision' | 'time'>;
 
 /** A value that has just been overwritten or deleted. */
-export interface ReplacedValue extends Pick<ValueHistoryMetadata, 'path' | 'isDeleted' | 'by'> {
+export interface ReplacedValue
+  extends Pick<ValueHistoryMetadata, 'path' | 'isDeleted' | 'by' | 'flags'> {
   /** The node's row before the change. */
   readonly row: StoredRow;
   /**
@@ -79,7 +80,7 @@ export interface ChangesRequest {
 }
 
 export interface ChangesPage {
-  readonly entries: readonly DisplayedAuditEntry[];
+  readonly entries: readonly AuditEntry[];
   readonly more: boolean;
 }
 
@@ -102,6 +103,7 @@ class ValueHistoryRecord extends TrackedRow implements RowOwner {
   readonly time: number;
   readonly isDeleted: boolean;
   readonly by: ChangeAuthor;
+  readonly flags: string | undefined;
   slab: Slab = NO_SLAB;
   offset = 0;
   large: Uint8Array | undefined = undefined;
@@ -114,6 +116,7 @@ class ValueHistoryRecord extends TrackedRow implements RowOwner {
     this.time = metadata.time;
     this.isDeleted = metadata.isDeleted;
     this.by = metadata.by;
+    this.flags = metadata.flags;
   }
 
   get rowKey(): string {
@@ -162,14 +165,15 @@ class ValueHistoryRecord extends TrackedRow implements RowOwner {
   }
 
   value(): NodeVersion {
-    const { revision, time, isDeleted, by } = this;
-    return decodeNodeVersion(this, {
+    const { revision, time, isDeleted, by, flags } = this;
+    const value = decodeNodeVersion(this, {
       revision,
       time,
       isDeleted,
       actor: by.actor,
       reason: by.reason,
     });
+    return flags === undefined ? value : { ...value, flags };
   }
 }
 
@@ -192,15 +196,17 @@ export function decodeNodeVersion(row: StoredRow, replacement?: Replacement): No
   return { ...writeInfo, data: readRowData(row), acl, end: replacement };
 }
 
-function toAuditEntry(replacedRecords: readonly ValueHistoryRecord[]): DisplayedAuditEntry {
+/** Returns the path after which a change to several nodes is named. */
+export function findTopmostPath(paths: readonly string[]): string {
+  return paths.reduce((a, b) => ((b.length - a.length || compareNames(b, a)) < 0 ? b : a));
+}
+
+function toAuditEntry(replacedRecords: readonly ValueHistoryRecord[]): AuditEntry {
   const { revision, time, isDeleted, by } = replacedRecords[0]!;
-  const paths = replacedRecords.map(({ path }) => path);
-  const topmostPath = paths.reduce((a, b) =>
-    (b.length - a.length || compareNames(b, a)) < 0 ? b : a,
-  );
-  const subject = paths.length === 1 ? topmostPath : `${topmostPath} and ${paths.length - 1} more`;
+  const subject = findTopmostPath(replacedRecords.map(({ path }) => path));
   const action = isDeleted ? 'delete' : 'change';
-  return { revision, time, action, subject, actor: by.actor, reason: by.reason };
+  const otherNodes = replacedRecords.length - 1;
+  return { revision, time, action, subject, actor: by.actor, reason: by.reason, otherNodes };
 }
 
 /**
@@ -345,6 +351,22 @@ export class ValueHistory {
     return this.#byPath.get(path)?.records ?? [];
   }
 
+  /** Returns the old values of a path, newest first, without ACL checks. */
+  listValues(path: string): NodeVersion[] {
+    return this.listForPath(path)
+      .map((record) => record.value())
+      .reverse();
+  }
+
+  /**
+   * Yields a superset of the old values in a subtree, newest first. It begins with those that
+   * `revision` has replaced, or with the newest if that is 0.
+   */
+  listLatest(path: string, revision: Revision): Iterable<ValueHistoryRecord> {
+    const queue = path === ROOT ? this.#queue : this.#partitions.get(getPartitionName(path))?.queue;
+    return queue?.latest(revision === NO_INDEX ? NO_INDEX : asRevision(revision + 1)) ?? [];
+  }
+
   /**
    * Adds the values that one change replaced. To bound the apply time, values beyond the per-change
    * size limit are skipped. `capacityBytes` is that of the storage quota, or 0 if it is unknown.
@@ -369,7 +391,7 @@ export class ValueHistory {
   }
 
   #add(replacedValue: ReplacedValue, { revision, time }: ReplacingChange): void {
-    const { path, row, isDeleted, by, isOperatorChange } = replacedValue;
+    const { path, row, isDeleted, by, flags, isOperatorChange } = replacedValue;
     const isExempt = isOperatorChange || wasValueStable(readStatField(row, 'modifyTime'), time);
     if (!isExempt && this.#isRateLimited(path, time)) return;
     this.#ordinal = revision === this.#revision ? this.#ordinal + 1 : 0;
@@ -381,6 +403,7 @@ export class ValueHistory {
       time,
       isDeleted,
       by,
+      flags,
     });
     this.#rows.revertTo(record, row);
     this.#insert(record);
@@ -402,7 +425,7 @@ export class ValueHistory {
    * that replaced several values is named after its topmost path.
    */
   changes({ before, limit, isVisible }: ChangesRequest): ChangesPage {
-    const entries: DisplayedAuditEntry[] = [];
+    const entries: AuditEntry[] = [];
     let replacedRecords: ValueHistoryRecord[] = [];
     for (const record of this.#queue.latest(before)) {
       if (record.isShortLived || !isVisible(record.path)) continue;

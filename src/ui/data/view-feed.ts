@@ -142,11 +142,13 @@ function storeView(viewKey: string, text: string): void {
   const view = JSON.parse(text) as AnyView;
   const previousActor = frame.peek()?.actor;
   if (previousActor !== undefined && previousActor !== view.frame.actor) discardUserState();
+  if (frame.peek()?.grantsHash !== view.frame.grantsHash) discardViews();
   setMemberTime(view.frame.time);
   frame.value = view.frame;
   viewError.value = undefined;
   // A node's value is dropped when the user leaves it, because they may lose the right to read it.
-  const isLeftNode = (other: AnyView) => ![undefined, getNodePath(view)].includes(getNodePath(other));
+  const isLeftNode = (other: AnyView) =>
+    ![undefined, getNodePath(view)].includes(getNodePath(other));
   for (const [slot, other] of lastViewBySlot) if (isLeftNode(other)) lastViewBySlot.delete(slot);
   const updatedViews = new Map([...views.peek()].filter(([, other]) => !isLeftNode(other)));
   updatedViews.delete(viewKey);

@@ -18,7 +18,8 @@ export function confineBidiControls(): void {
   options.vnode = (vnode) => {
     const { type } = vnode;
     const props: { class?: string; children?: ComponentChildren } = vnode.props;
-    const isContainer = typeof type === 'string' ? !TEXT_ONLY_ELEMENTS.has(type) : type === Fragment;
+    const isContainer =
+      typeof type === 'string' ? !TEXT_ONLY_ELEMENTS.has(type) : type === Fragment;
     if (isContainer && props.class !== MARKER_CLASS && hasControl(props.children))
       props.children = markControls(props.children);
     nextHook?.(vnode);

@@ -105,6 +105,21 @@ describe('cached state belongs to one user', () => {
     expect((await getScreens()).join()).not.toContain('TOPSECRET');
   });
 
+  test('a list does not return from the cache after the role was narrowed', async () => {
+    const { access } = ui().admin.admin;
+    await access.setRole('config-reader', ['read /config', 'read /services']);
+    const page = await ui().openAs('cy', 'services');
+    await link(page, 'big').waitFor();
+    await goTo(page, 'tree/services');
+    await page.getByRole('heading', { name: 'Children' }).waitFor();
+    await access.setRole('config-reader', ['read /config']);
+    await page.getByText('There is no node at /services').waitFor();
+    const getScreens = await recordScreens(page);
+    await page.goBack();
+    await page.getByText('No services that you may read').waitFor();
+    expect((await getScreens()).join()).not.toContain('big');
+  });
+
   test('sign-out clears every tab at once, even while the member is unreachable', async () => {
     await create('/secrets/db', 'password=HUNTER2');
     const page = await ui().openAs('ann', 'tree/secrets/db');
@@ -258,14 +273,14 @@ describe('texts promise only what happens', () => {
     expect(await ui().admin.history('/huge')).toEqual([]);
   });
 
-  test('a deleted node is not restored without its ACL', async () => {
+  test('a deleted node is restored with its ACL', async () => {
     const acl = [{ scheme: 'world', id: 'anyone', permissions: 1 }];
     await ui().admin.create('/guarded', 'x', { acl });
     await ui().admin.delete('/guarded', { actor: 'test' });
     const page = await ui().openAs('ann', 'tree/guarded');
     await button(page, /^Restore/).click();
-    await page.getByText('The node had an ACL').waitFor();
-    expect(await submitButton(page).isDisabled()).toBe(true);
+    await submit(page);
+    expect((await ui().admin.acl('/guarded'))?.acl).toEqual(acl);
   });
 
   test('the equivalent command stores the same value', async () => {

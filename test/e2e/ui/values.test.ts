@@ -142,7 +142,10 @@ test("a right-to-left override in a client's label does not reverse the words of
   await using client = connect(cluster.endpoints, { label: 'job\u202eone' });
   await using _session = await client.session();
   const { page } = await open('cluster');
-  await page.locator('tr', { hasText: 'job' }).getByRole('button', { name: /Revoke/ }).click();
+  await page
+    .locator('tr', { hasText: 'job' })
+    .getByRole('button', { name: /Revoke/ })
+    .click();
   const offsets = await page.locator('dialog h2').evaluate((heading) => {
     const text = heading.lastChild!;
     const range = heading.ownerDocument.createRange();

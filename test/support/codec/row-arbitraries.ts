@@ -63,6 +63,7 @@ const anyHistoryRow: fc.Arbitrary<StateRow> = fc
     isDeleted: fc.boolean(),
     by: anyAuthor,
   })
+  .chain((fields) => fc.constantFrom(fields, { ...fields, flags: '18446744073709551615' }))
   .chain((fields) =>
     anyNodeRow(fields.path).map((node) => ({
       ...fields,

@@ -43,6 +43,7 @@ function makeViewMetadata({ time }: Scene): ViewMetadata {
     leaderlessSince: 0,
     actor: 'token:ann',
     roles: ['operator'],
+    grantsHash: '',
     isOpen: false,
     may: { operate: true, write: true, readValues: true },
   };
@@ -341,7 +342,8 @@ export function makeSampleViews(
         kind: 'persistent',
         text: SAMPLE_LIMITS_JSON,
         children: 3,
-        isRestorable: true,
+        values: 1,
+        ephemeralNodes: 0,
         mayWrite: true,
       },
       history: [

@@ -27,8 +27,8 @@ test.each([
 const textOf = (...lines: string[]) =>
   fc.array(fc.constantFrom('a', 'b', '', ...lines)).map((list) => list.join('\n'));
 
-test('a merge with an unchanged text returns the other text', () => {
-  fc.assert(
+test('a merge with an unchanged text returns the other text', async () => {
+  await fc.assert(
     fc.property(textOf(), textOf('x'), (base, changed) => {
       expect(merge(base, base, changed)).toBe(changed);
       expect(merge(base, changed, base)).toBe(changed);
@@ -36,9 +36,10 @@ test('a merge with an unchanged text returns the other text', () => {
   );
 });
 
-test('a merge has every line that either side has added', () => {
-  const countAdded = (text: string) => text.split('\n').filter((line) => /^[xy]$/.test(line)).length;
-  fc.assert(
+test('a merge has every line that either side has added', async () => {
+  const countAdded = (text: string) =>
+    text.split('\n').filter((line) => /^[xy]$/.test(line)).length;
+  await fc.assert(
     fc.property(textOf(), textOf('x'), textOf('y'), (base, mine, theirs) => {
       expect(countAdded(merge(base, mine, theirs))).toBe(countAdded(mine) + countAdded(theirs));
     }),

@@ -1,15 +1,14 @@
 /**
- * `rollcall tree history|diff|restore`: shows a node's previous values with time, actor and reason,
- * compares and restores them, and purges them (for leaked secrets).
+ * `rollcall tree history|diff`: shows a node's previous values with time, actor and reason,
+ * compares them, and purges them (for leaked secrets).
  */
 
-import { auditInfo } from '../../../client/admin/audit-actor.js';
-import type { Client, NodeVersion, Transaction } from '../../../client/index.js';
+import type { Client, DeletedNode, NodeVersion } from '../../../client/index.js';
 import { count, describeSize, describeTime } from '../../../common/format/units.js';
 import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { isRollcallError } from '../../../common/model/errors.js';
 import type { Command, Flags } from '../../command-helpers.js';
-import { Failure } from '../../errors.js';
+import { Failure, UsageError } from '../../errors.js';
 import { nodeNotFoundError } from '../../hints/not-found.js';
 import { REASON_HELP } from '../../instance-actions.js';
 import { pick, toIsoTime } from '../../json-output.js';
@@ -25,7 +24,6 @@ import {
   printText,
 } from '../../output.js';
 import { decodeText, describePayload, toPayloadJson } from '../../values/node-data.js';
-import { createParents, toWriteResult } from './write.js';
 
 interface HistoryOptions extends Flags {
   /** The revision whose value to purge, or true to purge all previous values. */
@@ -45,6 +43,7 @@ export function addHistory(group: Command): void {
       "list a node's values with time, actor and reason; also works for deleted nodes",
     )
     .argument('<path>', 'path of the node, which may have been deleted', parsePath)
+    .option('-r, --recursive', 'instead list the deleted nodes of the subtree that can be restored')
     .option(
       '--purge [revision]',
       'erase the previous value of this revision, or all previous values',
@@ -58,6 +57,7 @@ export function addHistory(group: Command): void {
       ['/config/limits -o wide', 'also show who replaced each value, and why'],
       ['rollcall tree diff /config/limits 5312', 'show the changes since that revision'],
       ['rollcall tree restore /config/limits 5312', 'restore the value of that revision'],
+      ['-r /config', 'the deleted nodes, each with the revision of its deletion'],
       ['/config/key --purge --reason leaked', 'erase old values, keep the current one'],
     ])
     .addHelpText('after', HELP);
@@ -85,7 +85,10 @@ function formatValidUntil(replacement: NodeVersion['end'], now: number): string 
 }
 
 async function runHistory(client: Client, path: string, options: HistoryOptions): Promise<void> {
-  const { purge, output } = options;
+  const { purge, recursive, output } = options;
+  if (recursive && purge !== undefined)
+    throw new UsageError('--purge cannot be combined with -r', 'purge each path separately');
+  if (recursive) return printDeletedNodes(client, path, options);
   if (purge !== undefined) return purgeHistory(client, path, options);
   const values = await fetchHistory(client, path);
   await printRows(values, output, {
@@ -96,10 +99,30 @@ async function runHistory(client: Client, path: string, options: HistoryOptions)
 }
 
 /** Returns the node's values, newest first. Throws if there are none. */
-async function fetchHistory(client: Client, path: string): Promise<readonly NodeVersion[]> {
+export async function fetchHistory(client: Client, path: string): Promise<readonly NodeVersion[]> {
   const values = await client.history(path);
-  if (values.length === 0) throw await nodeNotFoundError(client, path);
-  return values;
+  if (values.length > 0) return values;
+  const deletedNodes = await client.admin.deletedNodes(path).catch(() => []);
+  if (deletedNodes.length === 0) throw await nodeNotFoundError(client, path);
+  throw new Failure(
+    `${path} has no history, but ${count(deletedNodes.length, 'deleted node')} below it can be restored`,
+    `list them with ${inlineCommand`rollcall tree history -r ${path}`}`,
+  );
+}
+
+async function printDeletedNodes(client: Client, path: string, { output }: Flags): Promise<void> {
+  const now = Date.now();
+  await printRows<DeletedNode>(await client.admin.deletedNodes(path), output, {
+    row: ({ end, ...node }) => ({ ...node, end: { ...end, time: toIsoTime(end!.time) } }),
+    columns: [
+      { title: 'PATH', value: (node) => node.path },
+      { title: 'SIZE', value: ({ dataLength }) => describeSize(dataLength), align: 'right' },
+      { title: 'DELETION', value: ({ end }) => String(end!.revision), align: 'right' },
+      { title: 'DELETED', value: ({ end }) => describeTime(end!.time, now) },
+      { title: 'ACTOR', value: ({ end }) => end!.actor },
+      { title: 'REASON', value: ({ end }) => end!.reason, isText: true },
+    ],
+  });
 }
 
 function toVersionJson(value: NodeVersion): object {
@@ -109,6 +132,7 @@ function toVersionJson(value: NodeVersion): object {
     time: time === 0 ? null : toIsoTime(time),
     ...pick(value, 'actor', 'reason'),
     ...toPayloadJson(value),
+    ...(value.flags !== undefined && { flags: value.flags }),
     end: end === undefined ? null : { ...end, time: toIsoTime(end.time) },
   };
 }
@@ -173,7 +197,7 @@ export function addDiff(group: Command): void {
  * Returns the value written at `revision`. Otherwise throws an error that lists the available
  * revisions.
  */
-function findVersion(values: readonly NodeVersion[], revision: number): NodeVersion {
+export function findVersion(values: readonly NodeVersion[], revision: number): NodeVersion {
   const matchingVersion = values.find((value) => value.revision === revision);
   if (matchingVersion !== undefined) return matchingVersion;
   const availableRevisions = values.map((value) => value.revision).join(', ');
@@ -225,63 +249,4 @@ function formatDiffLabel(path: string, { revision }: NodeVersion): string {
 function colorDiffLine(line: string): string {
   if (line.startsWith('+')) return paint('green', line);
   return line.startsWith('-') ? paint('red', line) : line;
-}
-
-export function addRestore(group: Command): void {
-  group
-    .child('restore', 'restore a previous value of a node; recreates the node if it was deleted')
-    .argument('<path>', 'path of the node, which may have been deleted', parsePath)
-    .argument(
-      '<revision>',
-      'revision of the value, as shown by `rollcall tree history`',
-      parseRevision,
-    )
-    .option('--reason <text>', 'shown by `rollcall tree history`')
-    .dryRun()
-    .quickAction(async (client, path: string, revision: number, { reason, dryRun }: Flags) => {
-      const values = await fetchHistory(client, path);
-      const value = findVersion(values, revision);
-      const currentVersion = values[0]!.end === undefined ? values[0] : undefined;
-      if (currentVersion !== undefined && Buffer.compare(value.data, currentVersion.data) === 0)
-        return printText(
-          `${path} already has that value, since revision ${currentVersion.revision}`,
-        );
-      if (dryRun) {
-        const effect =
-          currentVersion === undefined
-            ? 'as a new node'
-            : `replacing ${describePayload(currentVersion)}`;
-        return printText(`${path} would be set to ${describePayload(value)}, ${effect}`);
-      }
-      if (currentVersion === undefined) await createParents(client, path);
-      const write =
-        currentVersion === undefined
-          ? buildCreateTransaction(path, value)
-          : buildReplaceTransaction(path, value, currentVersion);
-      const writeResult = toWriteResult(await client.transact(write, auditInfo({ reason })));
-      const { version, revision: newRevision } = writeResult;
-      printText(
-        `${path} version ${version}, revision ${newRevision}: restored the value of revision ${revision}`,
-      );
-    })
-    .examples([
-      ['/config/limits 5312', 'prints version and revision'],
-      ['/config/limits 5312 --dry-run', 'show the value and what it would replace'],
-      ['/config/limits 5312 --reason "too slow"', 'record a reason in the history'],
-    ]);
-}
-
-function buildReplaceTransaction(path: string, { data }: NodeVersion, { revision }: NodeVersion) {
-  return (transaction: Transaction) =>
-    transaction.check(path, { modifyRevision: revision }).set(path, data);
-}
-
-/** Builds a transaction that recreates a deleted node with its previous data and ACL. */
-function buildCreateTransaction(path: string, { data, acl }: NodeVersion) {
-  const isRedacted = acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
-  if (isRedacted) {
-    const hint = `create it with ${inlineCommand`rollcall tree create ${path} --acl …`}, then restore the value`;
-    throw new Failure(`${path} had an ACL that you are not permitted to read in full`, hint);
-  }
-  return (transaction: Transaction) => transaction.create(path, data, { acl });
 }

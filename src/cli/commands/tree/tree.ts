@@ -42,8 +42,9 @@ import {
 } from '../../output.js';
 import { listNodes, takeFirst } from '../../paginated-listing.js';
 import { formatForTerminal, toPayloadJson } from '../../values/node-data.js';
-import { addDiff, addHistory, addRestore } from './history.js';
+import { addDiff, addHistory } from './history.js';
 import { addDu, addQuota } from './quota.js';
+import { addRestore } from './restore.js';
 import { addTreeWatch } from './watch.js';
 import { addCreate, addRemove, addSet } from './write.js';
 

@@ -36,6 +36,7 @@ import { note, printable, printResult, printText } from '../../output.js';
 import { listNodes } from '../../paginated-listing.js';
 import { readPayload } from '../../values/node-data.js';
 import { refuseOnWindows } from '../../windows.js';
+import { warnOfValueLoss } from './warnings.js';
 
 /** The version and revision of a node after a write. */
 interface WriteResult {
@@ -46,7 +47,7 @@ interface WriteResult {
 /**
  * Extracts the node's version and revision from the result of a transaction that writes one node.
  */
-export function toWriteResult({ results: [step], revision }: api.TransactionResult): WriteResult {
+function toWriteResult({ results: [step], revision }: api.TransactionResult): WriteResult {
   const version = step === undefined || step.type === 'delete' ? 0 : step.stat.version;
   return { version, revision };
 }
@@ -65,6 +66,9 @@ export async function createParents(client: api.Client, path: string): Promise<v
 const ATTEMPTS_MAX = 5;
 
 type SetOptions = Flags & { readonly create?: true };
+
+const SET_HELP = `
+The old value can be restored, unless it exceeds 252 KiB, or belongs to an ephemeral, sequential or ttl node or to a service.`;
 
 export function addSet(group: Command): void {
   group
@@ -93,7 +97,8 @@ export function addSet(group: Command): void {
       ['/config/logo @logo.png --create', 'a file, byte for byte'],
       ['date | rollcall tree set /config/stamp -', 'from standard input'],
       ['/config/limits 9 --if-version 4', 'only if the node is still at version 4'],
-    ]);
+    ])
+    .addHelpText('after', SET_HELP);
 }
 
 interface DataChange {
@@ -370,6 +375,7 @@ async function previewRemoval(client: api.Client, path: string, options: Flags):
   for (const impact of await computeImpact(client, toInstanceNames(totals.instances))) {
     printText(describeImpact(impact));
   }
+  warnOfValueLoss(totals.withValues);
 }
 
 function checkRemovable(
@@ -397,11 +403,18 @@ async function checkNoCopies(client: api.Client, path: string): Promise<void> {
 }
 
 async function summarizeSubtree(client: api.Client, path: string) {
-  const totals = { nodes: 0, bytes: 0, ephemeral: 0, instances: [] as string[] };
+  const totals = {
+    nodes: 0,
+    bytes: 0,
+    ephemeral: 0,
+    instances: [] as string[],
+    withValues: [] as api.TreeNode[],
+  };
   for await (const node of listNodes(client, path, true)) {
     totals.nodes++;
     totals.bytes += node.stat.dataLength;
     if (node.stat.owner !== 0) totals.ephemeral++;
+    if (node.stat.dataLength > 0) totals.withValues.push(node);
     if (toInstanceNames([node.path]).length > 0) totals.instances.push(node.path);
   }
   return totals;

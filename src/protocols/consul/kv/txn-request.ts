@@ -1,5 +1,6 @@
 /** Parses and validates the body of `PUT /v1/txn`. Field names are case-insensitive, as in Go. */
 import { invalidArgument, RollcallError } from '../../../common/model/errors.js';
+import { normalizeFlags } from '../../../common/model/key-locks.js';
 import { CONSUL_TXN_OPERATIONS_MAX } from '../limits.js';
 import { normalizeDeletePrefix, normalizeKey, textToKey } from './keys.js';
 import { type KvOperation, VERBS } from './transaction.js';
@@ -63,8 +64,8 @@ function parseOperation(operation: JsonFields, position: number): KvOperation {
 /** Returns the flags of a key in canonical decimal form. They are 0 if absent. */
 export function parseFlags(value: unknown, name: string): string {
   const text = value ?? '0';
-  if (typeof text === 'string' && /^\d{1,20}$/.test(text) && BigInt(text) < 2n ** 64n)
-    return String(BigInt(text));
+  const flags = typeof text === 'string' ? normalizeFlags(text) : undefined;
+  if (flags !== undefined) return flags;
   throw invalidArgument(`${name} must be an integer from 0 to 2^64 - 1`);
 }
 

@@ -16,6 +16,7 @@ import { parentPath } from '../../../common/model/path.js';
 import type { Outgoing } from '../../../common/rpc/message-types.js';
 import { toJson } from '../../../common/rpc/proto-json.js';
 import { codec } from '../../../common/rpc/service-definitions.js';
+import { type RestoreDeps, restoreValue } from '../../../common/rpc/value-restore.js';
 import { copyUnpooled } from '../../api/cache/response-cache.js';
 import type { LocalClient } from '../../api/local-client.js';
 import { expectQueryResult } from '../../api/operation.js';
@@ -77,6 +78,10 @@ export async function writeValue(
   const path = parseNodePath(c);
   const condition = parseWriteCondition(c);
   const data = await readBodyBytes(c, NODE_DATA_BYTES_MAX);
+  if (query.restore !== undefined) {
+    if (data.length > 0) throw invalidArgument('restore takes no body');
+    return restore(c, deps, query);
+  }
   const writeOptions = {
     path,
     data,
@@ -87,6 +92,25 @@ export async function writeValue(
   const stat = await withRequestClient(c, deps, (localClient) => write(localClient, writeOptions));
   const { version, modifyRevision: revision } = stat;
   return sendJson(c, { path, version, revision }, { etag: toEtag(revision!) });
+}
+
+async function restore(c: Request, deps: RouteDeps, query: RequestParams): Promise<Response> {
+  const [path, condition] = [parseNodePath(c), parseWriteCondition(c)];
+  if (condition === 'exists')
+    throw invalidArgument('if-match: * cannot be combined with restore: use the etag');
+  const ifRevision = condition === 'any' ? undefined : condition === 'none' ? 0 : condition;
+  const result = await withRequestClient(c, deps, (client) => {
+    const restoreDeps: RestoreDeps = {
+      readHistory: () =>
+        client.run(TREE_OPERATIONS.History, createMessage('HistoryRequest', { path })),
+      transact: (transaction) => {
+        const request = { ...transaction, ...parseAuditInfo(query) };
+        return client.run(TREE_OPERATIONS.Transact, createMessage('TransactRequest', request));
+      },
+    };
+    return restoreValue(restoreDeps, { path, revision: query.restore as number, ifRevision });
+  });
+  return sendJson(c, { path, ...result }, { etag: toEtag(result.revision) });
 }
 
 interface WriteOptions {

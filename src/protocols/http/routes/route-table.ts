@@ -11,6 +11,7 @@ import { MEMBER_OPERATIONS } from '../../api/member-operations.js';
 import { QUEUE_OPERATIONS } from '../../api/queue-operations.js';
 import { changeRollout, setSplit } from '../../api/release/release-operations.js';
 import { SESSION_OPERATIONS } from '../../api/session-operations.js';
+import { TREE_OPERATIONS } from '../../api/tree-operations.js';
 import { INSTANCE_ROUTES, PROMETHEUS_ROUTES } from './discovery-routes.js';
 import { explainDepartures, registerInstance, removeInstance } from './instance-handlers.js';
 import { LOCKS_SCHEMA, listLocks } from './lock-handlers.js';
@@ -266,7 +267,11 @@ const NODE_ROUTES: readonly Route[] = [
       'if-none-match': stringParam('*: write only if the node does not exist'),
     },
     summary: 'writes the body as the value; with If-Match, only if it is unchanged',
-    parameters: { ...AUDIT_PARAMS, parents: booleanParam('creates missing parents') },
+    parameters: {
+      ...AUDIT_PARAMS,
+      parents: booleanParam('creates missing parents'),
+      restore: integerParam('instead of a body: restores the value written at this revision'),
+    },
   },
   {
     verb: 'DELETE',
@@ -282,6 +287,15 @@ const NODE_ROUTES: readonly Route[] = [
         'with recursive: only if the subtree has not changed after this revision',
       ),
     },
+  },
+  {
+    ...operationRoute('GET /deleted-nodes', 'the deleted nodes of ?path= that can be restored', {
+      rpc: 'ListDeleted',
+      query: ['path', 'deleteRevision', 'after', 'limit'],
+      mapParams: (params) => ({ path: '/', ...params }),
+      operation: TREE_OPERATIONS.ListDeleted,
+    }),
+    isPrivate: true,
   },
 ];
 

@@ -167,11 +167,13 @@ export const INSTANCE_ACTIONS = new Set([
 ]);
 const HOST_ACTIONS = new Set<string>(HOST_AUDIT_ACTIONS);
 const PRIMARY_ACTIONS = new Set(['promote', 'resetPrimary']);
-const NODE_ACTIONS = new Set(['change', 'delete', 'forget', 'quota']);
+const NODE_ACTIONS = new Set(['forget', 'quota']);
 
 function getEventRoute(event: TimelineEvent): string {
   if (event.type === 'audit') {
-    const { action, subject } = event.entry;
+    const { action, subject, revision, path } = event.entry as DisplayedAuditEntry;
+    if (path !== undefined)
+      return toNodeRoute(path) + (action === 'delete' ? `?deleted=${revision}` : '');
     if (INSTANCE_ACTIONS.has(action) || PRIMARY_ACTIONS.has(action))
       return toServiceRoute(subject.split('/')[0]!);
     if (action === 'hostRemove') return 'hosts';

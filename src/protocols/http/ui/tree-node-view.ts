@@ -1,18 +1,24 @@
 /** Builds the web UI's view of a tree node: its value, author, value history and children. */
 import { isUtf8 } from 'node:buffer';
+import { explainValueLoss } from '../../../common/catalog/value-retention.js';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import type { NodeVersion } from '../../../common/model/audit-records.js';
 import { invalidArgument } from '../../../common/model/errors.js';
-import { isOpenAclEntry, type TreeNode } from '../../../common/model/node.js';
+import { asRevision } from '../../../common/model/id-types.js';
+import type { TreeNode } from '../../../common/model/node.js';
 import { lastPathSegment, parentPath, ROOT, validatePath } from '../../../common/model/path.js';
-import type { SubtreeSummary, TreeView, ValueVersion } from '../../../common/model/ui-views.js';
-import { fitsValueHistory } from '../../../common/model/value-history-limits.js';
+import type {
+  DeleteImpact,
+  SubtreeSummary,
+  TreeView,
+  ValueVersion,
+} from '../../../common/model/ui-views.js';
 import { localOnlyError } from '../auth.js';
 import { findLastChange, listNodesToDelete } from '../conditional-delete.js';
 import { UI_ROWS_MAX, UI_VALUE_BYTES_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
-import type { Query } from './query-params.js';
 import { findQueuePanel } from './queue-lookup.js';
+import { parseCount, type Query } from './query-params.js';
 import { listGrantedPaths, type NodeListing, search, toChildRow } from './tree-search.js';
 import { isAllowed } from './view-metadata.js';
 
@@ -32,6 +38,7 @@ export async function buildNodeView(source: ViewDataSource, query: Query): Promi
     query.subtree === 'true' ? summarizeSubtree(source, path) : undefined,
   ]);
   const history = (valueHistory?.values ?? []).map(toValueVersion);
+  const deleted = await listDeleted(source, { path, isAbsent: value === undefined }, query);
   const [latestVersion] = history;
   const author = latestVersion?.revision === value?.revision ? latestVersion : undefined;
   const { actor = '', reason = '' } = author ?? {};
@@ -44,6 +51,7 @@ export async function buildNodeView(source: ViewDataSource, query: Query): Promi
     grantedPaths: listGrantedPaths(source, path),
     queue: await findQueuePanel(source, path),
     ...(subtree && { subtree }),
+    ...(deleted && { deleted }),
   };
 }
 
@@ -62,7 +70,7 @@ async function readValue(source: ViewDataSource, path: string) {
     bytes,
     kind,
     children: stat.childCount,
-    isRestorable: fitsValueHistory([bytes]),
+    ...assessDelete([{ path, stat }]),
     mayWrite: isAllowed(source, 'write', path),
     ...(text !== undefined && { text }),
   };
@@ -76,7 +84,7 @@ function toDisplayText(node: TreeNode | undefined): string | undefined {
   return Buffer.from(node.data).toString('utf8');
 }
 
-function toValueVersion({ data, acl, end, ...write }: NodeVersion): ValueVersion {
+function toValueVersion({ data, end, ...write }: NodeVersion): ValueVersion {
   const { revision, version, time, actor, reason } = write;
   return {
     revision,
@@ -85,7 +93,6 @@ function toValueVersion({ data, acl, end, ...write }: NodeVersion): ValueVersion
     actor,
     reason,
     bytes: data.length,
-    ...(!acl.every(isOpenAclEntry) && { hasAcl: true }),
     ...(end?.isDeleted && { deletion: { time: end.time, actor: end.actor, reason: end.reason } }),
   };
 }
@@ -109,18 +116,48 @@ async function listChildren(
   };
 }
 
+/** Lists the nodes of the deletion that the query names, or else those below an absent node. */
+async function listDeleted(
+  source: ViewDataSource,
+  { path, isAbsent }: { readonly path: string; readonly isAbsent: boolean },
+  query: Query,
+): Promise<TreeView['deleted']> {
+  const deleteRevision = asRevision(parseCount(query.deleted));
+  if (deleteRevision === 0 && !isAbsent) return undefined;
+  const page = { path: deleteRevision === 0 ? path : ROOT, after: '', limit: UI_ROWS_MAX };
+  const result = await source.readIfAllowed(
+    { type: 'deletedNodes', ...page, deleteRevision },
+    'deletedNodes',
+  );
+  const nodes = (result?.nodes ?? []).map(({ dataLength: bytes, end, ...node }) => {
+    return {
+      ...node,
+      bytes,
+      deletion: { revision: end.revision, time: end.time, actor: end.actor },
+    };
+  });
+  return { nodes, hasMore: result?.more ?? false };
+}
+
+function assessDelete(nodes: readonly Pick<TreeNode, 'path' | 'stat'>[]): DeleteImpact {
+  const lossReason = explainValueLoss(nodes);
+  return {
+    values: nodes.filter(({ stat }) => stat.dataLength > 0).length,
+    ephemeralNodes: nodes.filter(({ stat }) => stat.kind === 'ephemeral').length,
+    ...(lossReason && { lossReason }),
+  };
+}
+
 const SAMPLE_NAMES_MAX = 10;
 
 async function summarizeSubtree(source: ViewDataSource, path: string): Promise<SubtreeSummary> {
   const nodes = await listNodesToDelete(path, (query) => source.read(query, 'nodes'));
   const children = nodes.filter((node) => parentPath(node.path) === path);
-  const sizes = nodes.map(({ stat }) => stat.dataLength).filter((bytes) => bytes > 0);
   return {
     nodes: nodes.length,
     children: children.length,
     firstNames: children.slice(0, SAMPLE_NAMES_MAX).map((node) => lastPathSegment(node.path)),
-    values: sizes.length,
-    isRestorable: fitsValueHistory(sizes),
+    ...assessDelete(nodes),
     revision: findLastChange(nodes),
   };
 }

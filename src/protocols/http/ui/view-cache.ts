@@ -29,7 +29,7 @@ import { buildSearchView } from './search-view.js';
 import { buildServiceView } from './service-detail-view.js';
 import { buildServicesView } from './service-list-view.js';
 import { buildNodeView } from './tree-node-view.js';
-import { buildViewMetadata } from './view-metadata.js';
+import { buildViewMetadata, hashGrants } from './view-metadata.js';
 
 type ViewBuilder = (source: ViewDataSource, query: Query) => Promise<object>;
 
@@ -106,7 +106,9 @@ export class ViewCache {
 
   #getEntry(request: ViewRequest): CachedView {
     const { name, query, viewer, quotaKey } = request;
-    const viewerKey = JSON.stringify([viewer.isLocalClient, viewer.principal]);
+    // A viewer whose role was narrowed must not get what was built before.
+    const grantsHash = hashGrants(this.#deps.context.service, viewer);
+    const viewerKey = JSON.stringify([viewer.isLocalClient, viewer.principal, grantsHash]);
     const key = JSON.stringify([viewerKey, name, Object.entries(query).sort()]);
     const existingEntry = this.#entries.get(key);
     if (existingEntry !== undefined) return existingEntry;

@@ -3,6 +3,7 @@
  * permissions.
  */
 
+import { hash } from 'node:crypto';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import { findActorIdentity } from '../../../common/model/access.js';
 import {
@@ -13,7 +14,7 @@ import {
 } from '../../../common/model/namespace.js';
 import type { ViewMetadata } from '../../../common/model/ui-views.js';
 import { getLeaderlessSince } from './cluster-view.js';
-import type { ViewDataSource } from './data-source.js';
+import type { ViewDataSource, Viewer } from './data-source.js';
 
 /** Builds a view's metadata. `subject` is the path of the node that the view shows. */
 export function buildViewMetadata(source: ViewDataSource, subject: string): ViewMetadata {
@@ -41,6 +42,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     leaderlessSince: getLeaderlessSince(source),
     actor: findActorIdentity(identities) ?? '',
     roles: [...new Set(grants.map(({ role }) => role))].sort(),
+    grantsHash: hashGrants(service, source.viewer),
     may: {
       operate: isAllowed(source, 'operate', subject),
       write: isAllowed(source, 'write', subject),
@@ -49,6 +51,13 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     ...(hidesServices && { hidesServices }),
     isOpen: accessMode !== 'enforce',
   };
+}
+
+/** Returns a text that changes whenever the access rules give the viewer other permissions. */
+export function hashGrants({ access }: ViewDataSource['service'], { principal }: Viewer): string {
+  if (access.mode !== 'enforce') return '';
+  const grants = access.listGrants(principal.identities, resolveNamespaceRoot(principal));
+  return hash('sha256', JSON.stringify(grants), 'base64url').slice(0, 12);
 }
 
 /**

@@ -7,8 +7,8 @@
 import { matchesInstance } from '../../../common/catalog/instance-search.js';
 import { instancePath, SERVICES_ROOT, servicePath } from '../../../common/codec/instance.js';
 import type { AuthorizationResult, NamedRule, Verb } from '../../../common/model/access.js';
-import type { AuditAction, AuditEntry, Departure } from '../../../common/model/audit-records.js';
-import { NO_INDEX, type Revision } from '../../../common/model/id-types.js';
+import type { Departure } from '../../../common/model/audit-records.js';
+import { NO_INDEX } from '../../../common/model/id-types.js';
 import { PAGE_BYTES_MAX } from '../../../common/model/limits.js';
 import {
   extractNamespaceRoot,
@@ -22,9 +22,13 @@ import { type InstanceOverride, READ, type TreeNode, WRITE } from '../../../comm
 import { compareNames, ROOT } from '../../../common/model/path.js';
 import type { RecordedDeparture } from '../../state/departed-instances.js';
 import type { Tree } from '../../state/state-machine.js';
-import type { ChangesPage, ChangesRequest } from '../../state/value-history.js';
 import { PAGE_SESSIONS_MAX, PAGE_SUMMARIES_MAX } from '../limits.js';
 import type { Query, QueryResult } from '../read-query-types.js';
+import {
+  belongsToCurrentNamespace,
+  listAuditEntries,
+  listDeletedNodes,
+} from './history-queries.js';
 import { listHosts, previewDrain } from './host-queries.js';
 import { addKeyMetadata, listLockSessions, previewLock } from './lock-queries.js';
 import { listManagedNodes, toDryRunSender } from './managed-queries.js';
@@ -170,6 +174,12 @@ const QUERY_HANDLERS: { readonly [Type in Query['type']]: QueryHandler<QueryOfTy
       type: 'history',
       values: tree.listVisibleValues(path, context),
     }),
+  },
+  deletedNodes: {
+    // One deletion can span subtrees, so every client may search the whole tree for its own part.
+    requiredPermission: ({ path }, { root }) =>
+      path === ROOT ? 'anyRole' : ['read', qualifyPath(root, path)],
+    execute: listDeletedNodes,
   },
   quotas: {
     requiredPermission: () => 'anyRole',
@@ -450,17 +460,6 @@ function listNodes(
   return { type: 'nodes', nodes: page?.nodes.map(withRelativePath), more: page?.more ?? false };
 }
 
-/**
- * Returns a predicate that excludes records from an earlier, deleted namespace with the same name.
- */
-function belongsToCurrentNamespace(
-  tree: Tree,
-  root: string,
-): (record: { readonly revision: Revision }) => boolean {
-  const namespaceCreateRevision = tree.stat(root)?.createRevision ?? NO_INDEX;
-  return ({ revision }) => revision > namespaceCreateRevision;
-}
-
 /** Returns the departures that match a search, newest first. */
 function searchDepartures(
   tree: Tree,
@@ -498,66 +497,4 @@ function viewSession(
   const page = tree.ephemeralsPage(session, { after, limit: pageLimit(limit), isVisible });
   const info = tree.sessionInfo(session, toNamespaceName(root));
   return { type: 'session', session: info, paths: page.paths.map(toClientPath), more: page.more };
-}
-
-/** Audit actions whose subject is a path rather than a name. */
-const PATH_ACTIONS: ReadonlySet<AuditAction> = new Set(['quota', 'forget']);
-
-function listAuditEntries(
-  tree: Tree,
-  { before, limit, withValues }: QueryOfType<'audit'>,
-  context: QueryContext,
-): QueryResult {
-  const { root } = context;
-  const request = { before, limit: pageLimit(limit) };
-  const isCurrent = root === ROOT ? () => true : belongsToCurrentNamespace(tree, root);
-  const isVisible = (entry: AuditEntry) =>
-    extractNamespaceRoot(entry.subject) === root && isCurrent(entry);
-  const page = tree.audit({ ...request, isVisible });
-  const entries = page.entries.map(({ changes, ...entry }) => {
-    const toRelative = PATH_ACTIONS.has(entry.action) ? toClientPath : toClientName;
-    const isReadable = changes && tree.canRead(servicePath(entry.subject), context.identities);
-    return { ...entry, subject: toRelative(entry.subject), ...(isReadable && { changes }) };
-  });
-  const auditPage = { entries, more: page.more };
-  const combinedPage = withValues
-    ? mergeNewestFirst([auditPage, listChanges(tree, request, context)], request.limit)
-    : auditPage;
-  return { type: 'audit', ...combinedPage };
-}
-
-/**
- * Lists changes to node values that the client may read, or could read if the nodes still existed.
- */
-function listChanges(
-  tree: Tree,
-  request: Pick<ChangesRequest, 'before' | 'limit'>,
-  { root, identities }: QueryContext,
-): ChangesPage {
-  const isVisible = (path: string) =>
-    extractNamespaceRoot(path) === root && tree.canRead(path, identities);
-  const { entries, more } = tree.changes({ ...request, isVisible });
-  const relativeEntries = entries.map((entry) => ({
-    ...entry,
-    subject: toClientPath(entry.subject),
-  }));
-  return { entries: relativeEntries, more };
-}
-
-/**
- * Merges pages into one of at most `limit` entries, newest first. All entries must have distinct
- * revisions.
- */
-function mergeNewestFirst(pages: readonly ChangesPage[], limit: number): ChangesPage {
-  // Stop where a truncated page ends: its next entries may be newer than the remaining entries of
-  // the other page.
-  const pageEndRevisions = pages.map(({ entries, more }) => (more ? entries.at(-1)!.revision : 0));
-  const cutoffRevision = Math.max(...pageEndRevisions);
-  const mergedEntries = pages
-    .flatMap(({ entries }) => entries)
-    .sort((a, b) => b.revision - a.revision);
-  const entries = mergedEntries
-    .filter(({ revision }) => revision >= cutoffRevision)
-    .slice(0, limit);
-  return { entries, more: entries.length < mergedEntries.length || cutoffRevision > 0 };
 }

@@ -5,7 +5,13 @@
 import { computed, effect, signal } from '@preact/signals';
 import { frame } from '../../data/view-feed.js';
 import { mergeLines } from './line-merge.js';
-import { type Contents, detectLineEndings, isEditable, type LineEndings, toTextarea } from './value-text.js';
+import {
+  type Contents,
+  detectLineEndings,
+  isEditable,
+  type LineEndings,
+  toTextarea,
+} from './value-text.js';
 
 /** The stored value that an edit replaces. */
 export interface Base {

@@ -2,6 +2,7 @@
  * The web UI's actions on a node. Each previews its effect, and writes only if the node is still at
  * the version that the user saw.
  */
+import { asSentence } from '../../../common/format/sentence-case.js';
 import { describeSize } from '../../../common/format/units.js';
 import { shellQuote } from '../../../common/lib/shell-quote.js';
 import type { TreeView, ValueVersion } from '../../../common/model/ui-views.js';
@@ -16,6 +17,7 @@ import { type ApiError, request } from '../../data/api-client.js';
 import { fetchCurrentView } from '../../data/current-view.js';
 import { DiffView } from './diff-view.js';
 import { type Draft, setDraft } from './drafts.js';
+import { LossWarning } from './loss-warning.js';
 import { describeLoadError, fetchContents, nodeApiPath } from './stored-value.js';
 import { type Contents, fromTextarea, isSameContents, toContents } from './value-text.js';
 
@@ -26,35 +28,42 @@ interface WriteResult {
   readonly revision: number;
 }
 
-/**
- * Writes a value only if the node is still at `revision`. If `revision` is undefined, the node must
- * not exist. If the response is lost, the write counts as applied once the node has the value.
- */
-async function writeValue(
+interface WriteOptions {
+  /** The revision at which the node must still be. If undefined, the node must not exist. */
+  readonly revision: number | undefined;
+  readonly reason: string;
+}
+
+async function putNode(
   path: string,
-  body: BodyInit,
-  { revision, reason }: { readonly revision: number | undefined; readonly reason: string },
+  { revision, reason }: WriteOptions,
+  { query, body }: { readonly query: Record<string, string>; readonly body: BodyInit },
 ): Promise<WriteResult> {
-  const isNew = revision === undefined;
-  return request(
-    nodeApiPath(path, { actor: UI_ACTOR, reason, parents: isNew ? 'true' : '' }),
-    {
-      method: 'PUT',
-      headers: {
-        'content-type': 'application/octet-stream',
-        ...(isNew ? { 'if-none-match': '*' } : { 'if-match': `"${revision}"` }),
-      },
-      body,
+  const response = await request(nodeApiPath(path, { actor: UI_ACTOR, reason, ...query }), {
+    method: 'PUT',
+    headers: {
+      'content-type': 'application/octet-stream',
+      ...(revision === undefined ? { 'if-none-match': '*' } : { 'if-match': `"${revision}"` }),
     },
-  ).then(
-    (response) => response.json(),
-    async (error: ApiError) => {
-      const mayBeApplied = error.isOutcomeUnknown || CONFLICT_CODES.has(error.code);
-      const value = mayBeApplied && (await findWrittenValue(path, body).catch(() => undefined));
-      if (!value || value.revision === revision) throw error;
-      return value;
-    },
-  );
+    body,
+  });
+  return response.json();
+}
+
+/** Restores the value that `revision` wrote. The member adds its ACL and flags. */
+export function restoreValue(path: string, revision: number, options: WriteOptions) {
+  return putNode(path, options, { query: { restore: String(revision) }, body: '' });
+}
+
+/** Writes a value. If the response is lost, the write counts as applied once the node has it. */
+function writeValue(path: string, body: BodyInit, options: WriteOptions): Promise<WriteResult> {
+  const query = { parents: options.revision === undefined ? 'true' : '' };
+  return putNode(path, options, { query, body }).catch(async (error: ApiError) => {
+    const mayBeApplied = error.isOutcomeUnknown || CONFLICT_CODES.has(error.code);
+    const value = mayBeApplied && (await findWrittenValue(path, body).catch(() => undefined));
+    if (!value || value.revision === options.revision) throw error;
+    return value;
+  });
 }
 
 /** The errors that the retry of a write gets if its first attempt was applied. */
@@ -85,13 +94,18 @@ function formatSetCommand({
   return /^[-@]/.test(text) ? `printf %s ${shellQuote(text)} | ${toCommand('-')}` : toCommand(text);
 }
 
-export function confirmSave({ path, frame }: TreeView, draft: Draft): void {
+export function confirmSave({ path, value, frame }: TreeView, draft: Draft): void {
   const { base } = draft;
   const text = fromTextarea(draft.text, draft.lineEndings);
   const nextVersion = base === undefined ? 0 : base.version + 1;
   showConfirmDialog({
     title: base === undefined ? `Create ${path}` : `Save version ${nextVersion} of ${path}`,
-    body: <DiffView before={base?.contents ?? ''} after={text} />,
+    body: (
+      <>
+        <LossWarning reason={value?.lossReason} />
+        <DiffView before={base?.contents ?? ''} after={text} />
+      </>
+    ),
     isWide: true,
     command: ({ reason }) => formatSetCommand({ path, base, text, reason }),
     button: base === undefined ? 'Create' : `Save version ${nextVersion}`,
@@ -113,27 +127,34 @@ export function confirmSave({ path, frame }: TreeView, draft: Draft): void {
 }
 
 /** Restores an earlier value, and creates the node again if it has been deleted. */
-export function confirmRestore({ path, value }: TreeView, entry: ValueVersion): void {
+export function confirmRestore(
+  { path, value }: Pick<TreeView, 'path' | 'value'>,
+  entry: Pick<ValueVersion, 'revision'> & Partial<Pick<ValueVersion, 'version'>>,
+): void {
+  const source = entry.version === undefined ? 'the last value' : `version ${entry.version}`;
   const target = value === undefined ? 'a new node' : `version ${value.version + 1}`;
   const loading: ConfirmDialogSpec = {
-    title: `Restore version ${entry.version} of ${path} as ${target}`,
+    title: `Restore ${source} of ${path} as ${target}`,
     body: <p class="faint">Loading …</p>,
     isWide: true,
     command: ({ reason }) =>
       formatCommand(['tree', 'restore', path, String(entry.revision)], { reason }),
-    button: `Restore version ${entry.version}`,
+    button: `Restore ${source}`,
   };
-  if (value === undefined && entry.hasAcl) {
-    const text = 'The node had an ACL, which the web UI cannot restore. Use the command below.';
-    showConfirmDialog({ ...loading, body: <p>{text}</p> });
-    return;
-  }
   const toDialog = ([before, after]: [Contents, Contents]): ConfirmDialogSpec => ({
     ...loading,
-    body: <DiffView before={before} after={after} />,
+    body: (
+      <>
+        <LossWarning reason={value?.lossReason} />
+        <DiffView before={before} after={after} />
+      </>
+    ),
     execute: async ({ reason }) => {
-      const { version } = await writeValue(path, after, { revision: value?.revision, reason });
-      return { text: `Version ${entry.version} of ${path} was restored as version ${version}.` };
+      const { version } = await restoreValue(path, entry.revision, {
+        revision: value?.revision,
+        reason,
+      });
+      return { text: asSentence(`${source} of ${path} was restored as version ${version}`) };
     },
   });
   showConfirmDialog(loading);
@@ -152,9 +173,12 @@ export function confirmReplace(path: string, currentValue: Value, file: File): v
   showConfirmDialog({
     title: `Replace the value of ${path} with ${file.name}`,
     body: (
-      <p>
-        {describeSize(file.size)} will replace {describeSize(currentValue.bytes)}, byte for byte.
-      </p>
+      <>
+        <LossWarning reason={currentValue.lossReason} />
+        <p>
+          {describeSize(file.size)} will replace {describeSize(currentValue.bytes)}, byte for byte.
+        </p>
+      </>
     ),
     command: ({ reason }) =>
       formatCommand(['tree', 'set', path, `@${file.name}`], {

@@ -13,6 +13,7 @@ import { formatCount } from '../../format/number-format.js';
 import { buildHref, currentRoute, navigate } from '../../router.js';
 import { QueueCard } from '../locks/queue-panels.js';
 import { Loading } from '../overview-page.js';
+import { DeletedNodes } from './deleted-nodes.js';
 import { beginDraft, getDraft } from './drafts.js';
 import { Editor } from './node-editor.js';
 import { DeletedNodeCard, ValueCard } from './node-value-card.js';
@@ -20,8 +21,8 @@ import { DeletedNodeCard, ValueCard } from './node-value-card.js';
 export function TreePage() {
   const { names, query } = currentRoute.value;
   const path = `/${names.join('/')}`;
-  const { find = '', after = '' } = query;
-  const { view, isPrevious } = useView('tree', { path, find, after }, path);
+  const { find = '', after = '', deleted } = query;
+  const { view, isPrevious } = useView('tree', { path, find, after, deleted }, path);
   if (view === undefined) return <Loading />;
   const { value, children, grantedPaths } = view;
   const isRoot = names.length === 0;
@@ -39,6 +40,7 @@ export function TreePage() {
       {view.queue && <QueueCard queue={view.queue} />}
       {value !== undefined && !isRoot && <ValueCard key={path} view={view} value={value} />}
       {value === undefined && !isRoot && <AbsentNode key={path} view={view} />}
+      {!isPrevious && <DeletedNodes view={view} />}
       {grantedPaths.length > 0 && <GrantedPaths paths={grantedPaths} />}
       {isEmpty ? (
         <EmptyTree view={view} />
@@ -71,11 +73,11 @@ function Breadcrumbs({ names }: { readonly names: readonly string[] }) {
 
 /** Shows the same message whether the node does not exist or the user may not see it. */
 function AbsentNode({ view }: { readonly view: TreeView }) {
-  const { path, history, grantedPaths, frame } = view;
+  const { path, history, deleted, grantedPaths, frame } = view;
   const draft = getDraft(path);
   if (draft !== undefined) return <Editor view={view} draft={draft} />;
   if (history.length > 0) return <DeletedNodeCard view={view} />;
-  if (grantedPaths.length > 0) return null;
+  if (grantedPaths.length > 0 || deleted?.nodes.length) return null;
   return (
     <p class="empty">
       <b>There is no node at {path}</b>, or you do not have permission to see it.{' '}

@@ -3,13 +3,8 @@
  * delete if that has changed.
  */
 import { asSentence } from '../../../common/format/sentence-case.js';
-import { describeSize } from '../../../common/format/units.js';
 import { lastPathSegment, splitPath } from '../../../common/model/path.js';
-import type { SubtreeSummary, TreeView } from '../../../common/model/ui-views.js';
-import {
-  VALUE_HISTORY_CHANGE_BYTES_MAX,
-  VALUE_HISTORY_PATH_BYTES_MAX,
-} from '../../../common/model/value-history-limits.js';
+import type { DeleteImpact, SubtreeSummary, TreeView } from '../../../common/model/ui-views.js';
 import { formatCommand } from '../../components/cli-command.js';
 import {
   type ConfirmDialogSpec,
@@ -23,29 +18,31 @@ import { createConflictError, fetchCurrentView } from '../../data/current-view.j
 import { formatCount } from '../../format/number-format.js';
 import { renderInlineCode } from '../../layout/error-banners.js';
 import { buildHref, navigate } from '../../router.js';
+import { LossWarning, Warning } from './loss-warning.js';
 import type { Value } from './node-actions.js';
 import { nodeApiPath } from './stored-value.js';
 
-export function confirmDelete(path: string, value: Value): void {
-  if (value.children > 0) confirmDeleteSubtree(path, value);
-  else confirmDeleteLeaf(path, value);
+export function confirmDelete(view: TreeView, value: Value): void {
+  if (value.children > 0) confirmDeleteSubtree(view.path);
+  else confirmDeleteLeaf(view, value);
 }
 
-function confirmDeleteLeaf(path: string, value: Value): void {
-  const { version, revision, bytes, isRestorable } = value;
+function confirmDeleteLeaf({ path, history }: TreeView, value: Value): void {
+  const { version, revision } = value;
+  const hasHistory = isRestorable(value) || history.length > 1;
   showConfirmDialog({
     title: `Delete ${path}`,
-    body: <p>{describeRestore({ values: bytes > 0 ? 1 : 0, isRestorable })}</p>,
+    body: <Consequences impact={value} />,
     isDestructive: true,
     command: ({ reason }) =>
       formatCommand(['tree', 'remove', path], { 'if-version': String(version), reason }),
     button: `Delete ${lastPathSegment(path)}`,
     execute: ({ reason }) =>
-      deleteNode(path, value, { query: { reason }, headers: { 'if-match': `"${revision}"` } }),
+      deleteNode(path, { query: { reason }, headers: { 'if-match': `"${revision}"` }, hasHistory }),
   });
 }
 
-function confirmDeleteSubtree(path: string, value: Value): void {
+function confirmDeleteSubtree(path: string): void {
   const name = lastPathSegment(path);
   const counting: ConfirmDialogSpec = {
     title: `Delete ${path} and its subtree`,
@@ -61,11 +58,13 @@ function confirmDeleteSubtree(path: string, value: Value): void {
       body: <SubtreePreview subtree={subtree} />,
       execute: ({ reason }) => {
         const query = { reason, recursive: 'true', unchangedSince: String(subtree.revision) };
-        return deleteNode(path, value, { query }).catch(async (error: ApiError) => {
-          if (error.code !== 'BAD_VERSION') throw error;
-          await loadPreview(dialog);
-          throw createConflictError('The subtree has changed: review it again.');
-        });
+        return deleteNode(path, { query, hasHistory: isRestorable(subtree) }).catch(
+          async (error: ApiError) => {
+            if (error.code !== 'BAD_VERSION') throw error;
+            await loadPreview(dialog);
+            throw createConflictError('The subtree has changed: review it again.');
+          },
+        );
       },
     };
     return dialog;
@@ -100,31 +99,46 @@ function SubtreePreview({ subtree }: { readonly subtree: SubtreeSummary }) {
         ))}
         {unnamedCount > 0 && ` and ${formatCount(unnamedCount, 'other')}`}.
       </p>
-      <p>{describeRestore(subtree)}</p>
+      <Consequences impact={subtree} />
     </>
   );
 }
 
-function describeRestore({
-  values,
-  isRestorable,
-}: Pick<SubtreeSummary, 'values' | 'isRestorable'>) {
-  if (values === 0) return 'No value is lost, and empty nodes have no history to restore.';
-  if (!isRestorable)
-    return `Treat this as permanent. The value history keeps at most ${describeSize(VALUE_HISTORY_PATH_BYTES_MAX)} for a node, and ${describeSize(VALUE_HISTORY_CHANGE_BYTES_MAX)} for one deletion.`;
+/** Says which running programs a deletion affects, and whether it can be undone. */
+function Consequences({ impact }: { readonly impact: DeleteImpact }) {
+  const { values, ephemeralNodes, lossReason } = impact;
+  return (
+    <>
+      {ephemeralNodes > 0 && (
+        <Warning>
+          This takes {formatCount(ephemeralNodes, 'ephemeral node')} from running programs.
+        </Warning>
+      )}
+      {lossReason === undefined ? (
+        <p>{describeRestore(values)}</p>
+      ) : (
+        <LossWarning reason={lossReason} />
+      )}
+    </>
+  );
+}
+
+function describeRestore(values: number): string {
+  if (values === 0) return 'No value is lost, and any earlier values stay in the history.';
   const subject = values === 1 ? 'The value' : `Each of the ${formatCount(values, 'value')}`;
-  return `${subject} can be restored on the page of its node, for as long as its history is retained.`;
+  return `${subject} can be restored, for as long as its history is retained.`;
 }
 
 interface DeleteOptions {
   readonly query: Record<string, string>;
   readonly headers?: Record<string, string>;
+  /** Whether the history will have anything to show afterwards. */
+  readonly hasHistory: boolean;
 }
 
 async function deleteNode(
   path: string,
-  { bytes, isRestorable }: Value,
-  { query, headers = {} }: DeleteOptions,
+  { query, headers = {}, hasHistory }: DeleteOptions,
 ): Promise<Toast> {
   const url = nodeApiPath(path, { actor: UI_ACTOR, ...query });
   const { nodes } = await (await request(url, { method: 'DELETE', headers })).json();
@@ -132,6 +146,9 @@ async function deleteNode(
   const viewHistory = () => navigate(buildHref('tree', splitPath(path)));
   return {
     text: `${formatCount(Number(nodes), 'node')} deleted: ${path}.`,
-    ...(bytes > 0 && isRestorable && { action: { text: 'View history', onClick: viewHistory } }),
+    ...(hasHistory && { action: { text: 'View history', onClick: viewHistory } }),
   };
 }
+
+const isRestorable = ({ values, lossReason }: DeleteImpact) =>
+  values > 0 && lossReason === undefined;

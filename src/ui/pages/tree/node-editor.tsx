@@ -102,8 +102,8 @@ function CloseButton({ path, draft }: { readonly path: string; readonly draft: D
 function UnresolvedNotice() {
   return (
     <Notice headline="Both of you changed the same lines.">
-      The text has both versions, from {'<<<<<<<'} to {'>>>>>>>'}. Keep what is right, and delete the
-      marker lines.
+      The text has both versions, from {'<<<<<<<'} to {'>>>>>>>'}. Keep what is right, and delete
+      the marker lines.
     </Notice>
   );
 }

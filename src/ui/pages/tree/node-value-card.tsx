@@ -110,14 +110,14 @@ const findComparedVersion = ({ history }: TreeView) =>
   history.find(({ revision }) => String(revision) === currentRoute.value.query.compare);
 
 /** Shows only the actions for a node that has children but no value, as most parent nodes do. */
-function EmptyParentActions({ view: { path }, value }: ValueProps) {
+function EmptyParentActions({ view, value }: ValueProps) {
   if (!value.mayWrite) return null;
   return (
     <p class="buttons folder">
-      <ActionButton onClick={() => beginDraft(path, { ...value, contents: '' })}>
+      <ActionButton onClick={() => beginDraft(view.path, { ...value, contents: '' })}>
         Write a value here
       </ActionButton>
-      <ActionButton onClick={() => confirmDelete(path, value)}>Delete</ActionButton>
+      <ActionButton onClick={() => confirmDelete(view, value)}>Delete</ActionButton>
     </p>
   );
 }
@@ -140,7 +140,7 @@ function ValueContents({ view, value, contents }: ValueProps & { readonly conten
           />
         )}
         {value.mayWrite && (
-          <ActionButton onClick={() => confirmDelete(path, value)}>Delete</ActionButton>
+          <ActionButton onClick={() => confirmDelete(view, value)}>Delete</ActionButton>
         )}
         {value.mayWrite && isEditable(contents) && (
           <ActionButton kind="main" onClick={() => beginDraft(path, { ...value, contents })}>

@@ -5,7 +5,7 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { AuditRow } from '../../../../src/common/codec/checkpoint-row.js';
-import type { AuditAction } from '../../../../src/common/model/audit-records.js';
+import type { AuditAction, ValueAction } from '../../../../src/common/model/audit-records.js';
 import { asRevision } from '../../../../src/common/model/id-types.js';
 import { qualifyName, toNamespaceRoot } from '../../../../src/common/model/namespace.js';
 import { ROOT } from '../../../../src/common/model/path.js';
@@ -22,7 +22,7 @@ class AuditFixture {
     this.#revision = rows.at(-1)?.revision ?? 0;
   }
 
-  record(actor: string, action: AuditAction = 'drain', times = 1, root = ROOT): void {
+  record(actor: string, action: AuditAction | ValueAction = 'drain', times = 1, root = ROOT): void {
     for (let i = 0; i < times; i++) {
       const revision = asRevision(++this.#revision);
       const subject = qualifyName(root, `${revision}`);
@@ -53,6 +53,14 @@ it("the audit log retains other actors' entries and access changes while one tok
   expect(log.countOf('bob as token:web', 'access')).toBe(5);
   expect(log.countOf('ann as cert:ann', 'memberRemove', 'drain')).toBe(43);
   expect(log.countOf('name 11999 as token:web', 'drain')).toBe(1);
+});
+
+it("a flood of changes to nodes does not evict the same actor's drains", () => {
+  const log = new AuditFixture();
+  log.record('ann', 'drain', 8_000);
+  log.record('ann', 'change', 4_000);
+  expect(log.log.size).toBe(AUDIT_ENTRIES_MAX);
+  expect(log.countOf('ann', 'drain')).toBe(8_000);
 });
 
 it("the audit log retains other namespaces' entries while one namespace floods it under many names", () => {

@@ -84,6 +84,7 @@ const CALLS: readonly (readonly [string, object, RequestBuilder])[] = [
   ['recursive Tree.List', Tree.List, (name) => ({ ...pathRequest(name), recursive: true })],
   ['Tree.GetAcl', Tree.GetAcl, pathRequest],
   ['Tree.History', Tree.History, pathRequest],
+  ['Tree.ListDeleted', Tree.ListDeleted, pathRequest],
   ['Tree.PurgeHistory', Tree.PurgeHistory, pathRequest],
   ['Tree.SetAcl', Tree.SetAcl, (name) => ({ ...pathRequest(name), acl: ACL })],
   ['Tree.SetQuota', Tree.SetQuota, (name) => ({ ...pathRequest(name), maxNodes: 1 })],

@@ -228,7 +228,7 @@ class HistoryRequest(_message.Message):
     def __init__(self, path: _Optional[str] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., min_revision: _Optional[int] = ...) -> None: ...
 
 class NodeVersion(_message.Message):
-    __slots__ = ("revision", "time", "version", "actor", "reason", "data", "acl", "end")
+    __slots__ = ("revision", "time", "version", "actor", "reason", "data", "acl", "end", "flags")
     REVISION_FIELD_NUMBER: _ClassVar[int]
     TIME_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -237,6 +237,7 @@ class NodeVersion(_message.Message):
     DATA_FIELD_NUMBER: _ClassVar[int]
     ACL_FIELD_NUMBER: _ClassVar[int]
     END_FIELD_NUMBER: _ClassVar[int]
+    FLAGS_FIELD_NUMBER: _ClassVar[int]
     revision: int
     time: int
     version: int
@@ -245,7 +246,8 @@ class NodeVersion(_message.Message):
     data: bytes
     acl: _containers.RepeatedCompositeFieldContainer[AclEntry]
     end: Replacement
-    def __init__(self, revision: _Optional[int] = ..., time: _Optional[int] = ..., version: _Optional[int] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ..., data: _Optional[bytes] = ..., acl: _Optional[_Iterable[_Union[AclEntry, _Mapping]]] = ..., end: _Optional[_Union[Replacement, _Mapping]] = ...) -> None: ...
+    flags: str
+    def __init__(self, revision: _Optional[int] = ..., time: _Optional[int] = ..., version: _Optional[int] = ..., actor: _Optional[str] = ..., reason: _Optional[str] = ..., data: _Optional[bytes] = ..., acl: _Optional[_Iterable[_Union[AclEntry, _Mapping]]] = ..., end: _Optional[_Union[Replacement, _Mapping]] = ..., flags: _Optional[str] = ...) -> None: ...
 
 class Replacement(_message.Message):
     __slots__ = ("revision", "time", "actor", "reason", "deleted")
@@ -268,6 +270,44 @@ class HistoryResponse(_message.Message):
     values: _containers.RepeatedCompositeFieldContainer[NodeVersion]
     revision: int
     def __init__(self, values: _Optional[_Iterable[_Union[NodeVersion, _Mapping]]] = ..., revision: _Optional[int] = ...) -> None: ...
+
+class ListDeletedRequest(_message.Message):
+    __slots__ = ("path", "consistency", "min_revision", "limit", "after", "delete_revision")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    MIN_REVISION_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    DELETE_REVISION_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    consistency: Consistency
+    min_revision: int
+    limit: int
+    after: str
+    delete_revision: int
+    def __init__(self, path: _Optional[str] = ..., consistency: _Optional[_Union[Consistency, str]] = ..., min_revision: _Optional[int] = ..., limit: _Optional[int] = ..., after: _Optional[str] = ..., delete_revision: _Optional[int] = ...) -> None: ...
+
+class DeletedNode(_message.Message):
+    __slots__ = ("path", "revision", "data_length", "end")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    DATA_LENGTH_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    revision: int
+    data_length: int
+    end: Replacement
+    def __init__(self, path: _Optional[str] = ..., revision: _Optional[int] = ..., data_length: _Optional[int] = ..., end: _Optional[_Union[Replacement, _Mapping]] = ...) -> None: ...
+
+class ListDeletedResponse(_message.Message):
+    __slots__ = ("nodes", "revision", "next_after")
+    NODES_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    NEXT_AFTER_FIELD_NUMBER: _ClassVar[int]
+    nodes: _containers.RepeatedCompositeFieldContainer[DeletedNode]
+    revision: int
+    next_after: str
+    def __init__(self, nodes: _Optional[_Iterable[_Union[DeletedNode, _Mapping]]] = ..., revision: _Optional[int] = ..., next_after: _Optional[str] = ...) -> None: ...
 
 class PurgeHistoryRequest(_message.Message):
     __slots__ = ("path", "value", "actor", "reason")
@@ -447,17 +487,29 @@ class AdvanceCountersRequest(_message.Message):
     create_count: int
     def __init__(self, path: _Optional[str] = ..., version: _Optional[int] = ..., create_count: _Optional[int] = ...) -> None: ...
 
+class SetKeyRequest(_message.Message):
+    __slots__ = ("path", "data", "flags")
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    DATA_FIELD_NUMBER: _ClassVar[int]
+    FLAGS_FIELD_NUMBER: _ClassVar[int]
+    path: str
+    data: bytes
+    flags: str
+    def __init__(self, path: _Optional[str] = ..., data: _Optional[bytes] = ..., flags: _Optional[str] = ...) -> None: ...
+
 class Operation(_message.Message):
-    __slots__ = ("create", "set", "delete", "advance_counters")
+    __slots__ = ("create", "set", "delete", "advance_counters", "set_key")
     CREATE_FIELD_NUMBER: _ClassVar[int]
     SET_FIELD_NUMBER: _ClassVar[int]
     DELETE_FIELD_NUMBER: _ClassVar[int]
     ADVANCE_COUNTERS_FIELD_NUMBER: _ClassVar[int]
+    SET_KEY_FIELD_NUMBER: _ClassVar[int]
     create: CreateRequest
     set: SetRequest
     delete: DeleteRequest
     advance_counters: AdvanceCountersRequest
-    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., set: _Optional[_Union[SetRequest, _Mapping]] = ..., delete: _Optional[_Union[DeleteRequest, _Mapping]] = ..., advance_counters: _Optional[_Union[AdvanceCountersRequest, _Mapping]] = ...) -> None: ...
+    set_key: SetKeyRequest
+    def __init__(self, create: _Optional[_Union[CreateRequest, _Mapping]] = ..., set: _Optional[_Union[SetRequest, _Mapping]] = ..., delete: _Optional[_Union[DeleteRequest, _Mapping]] = ..., advance_counters: _Optional[_Union[AdvanceCountersRequest, _Mapping]] = ..., set_key: _Optional[_Union[SetKeyRequest, _Mapping]] = ...) -> None: ...
 
 class TransactRequest(_message.Message):
     __slots__ = ("guards", "operations", "actor", "reason")

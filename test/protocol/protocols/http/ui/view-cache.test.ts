@@ -8,6 +8,7 @@ import { createEnvironment } from '../../../../../src/protocols/environment.js';
 import { UI_CACHED_VIEWS_MAX } from '../../../../../src/protocols/http/limits.js';
 import { createApi } from '../../../../../src/protocols/http/rest-api.js';
 import { ViewCache, type ViewRequest } from '../../../../../src/protocols/http/ui/view-cache.js';
+import { connect } from '../../../../support/client/connect.js';
 import { createProtocolContext } from '../../../../support/protocols/fake-member.js';
 import { HttpHarness } from '../../../../support/protocols/http/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../../../support/runner/timeouts.js';
@@ -124,6 +125,31 @@ test('a client that requests hundreds of different views gets OVERLOADED, while 
   const results = await Promise.allSettled(greedyRequests);
   expect(results.at(-1)).toMatchObject({ reason: { code: 'OVERLOADED' } });
   expect((await getView('mine', 'ip:10.0.0.2')).text).toContain('"rows":[]');
+  viewCache.close();
+  close();
+});
+
+test('a cached view is not served once the role of its viewer has been narrowed', async () => {
+  const secured = await HttpHarness.start();
+  onTestFinished(() => secured.stop());
+  const { harness } = secured;
+  const token = (await harness.readDataFile('owner.token')).trim();
+  await using admin = connect(harness.address, { token });
+  const { access } = admin.admin;
+  await admin.create('/secret', 'HUNTER2');
+  await access.createToken('root', { roles: ['admin'] });
+  await access.setRole('reader', ['read /secret']);
+  await access.createToken('cy', { roles: ['reader'] });
+  await access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  const { deps: parts, close } = createApi(createProtocolContext(harness.member.service));
+  const deps = { ...createEnvironment(systemTime), nowMs: () => 0 };
+  const viewCache = new ViewCache({ ...parts, context: { ...parts.context, deps } });
+  const viewer = { principal: { identities: ['token:cy'], namespace: '' }, isLocalClient: true };
+  const read = () =>
+    viewCache.get({ name: 'tree', query: { path: '/secret' }, viewer, quotaKey: 'cy' });
+  expect((await read()).text).toContain('HUNTER2');
+  await access.setRole('reader', ['read /config']);
+  expect((await read()).text).not.toContain('HUNTER2');
   viewCache.close();
   close();
 });

@@ -252,7 +252,8 @@ test.each([
     const root = `subtree-${name.replace(' ', '-')}`;
     await send('PUT', `nodes/${root}/a/b?parents=true`, 'old');
     const { subtree } = await fetchView('tree', `path=/${root}&subtree=true&find=absent`);
-    expect(subtree).toMatchObject({ nodes: 3, children: 1, values: 1, isRestorable: true });
+    expect(subtree).toMatchObject({ nodes: 3, children: 1, values: 1 });
+    expect(subtree).not.toHaveProperty('lossReason');
     await send('PUT', `nodes/${root}-sibling`, '');
     if (change !== undefined) await send(change[0], `nodes/${root}/${change[1]}`, change[2]);
     const url = `${baseUrl}/api/v1/nodes/${root}`;

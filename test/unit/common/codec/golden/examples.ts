@@ -48,6 +48,7 @@ import {
 } from '../../../../support/state/driver.js';
 import { acquire, openLockSession } from '../../../../support/state/key-locks.js';
 import { createRandom, makeBatchFromEntries } from '../../../../support/storage/wal-support.js';
+import { AUDIT_ROWS } from './audit-examples.js';
 import { DELEGATOR_BODIES, DELEGATOR_ROWS } from './delegator-examples.js';
 import { OPERATOR_BODIES, OPERATOR_ROWS } from './operator-examples.js';
 import { PRIMARY_ROWS } from './primary-examples.js';
@@ -283,25 +284,7 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     actorReason: '',
   },
   ...OPERATOR_ROWS,
-  'an audit entry': {
-    table: 'audit',
-    revision: toRevision(61),
-    time: TIME,
-    action: 'drain',
-    subject: 'web/vm-1-80',
-    actor: 'ann',
-    reason: 'disk',
-  },
-  'an audit entry with old and new values': {
-    table: 'audit',
-    revision: toRevision(62),
-    time: TIME,
-    action: 'settings',
-    subject: 'web',
-    actor: 'ann',
-    reason: '',
-    changes: 'policy: p2c → random',
-  },
+  ...AUDIT_ROWS,
   'the cluster version': { table: 'version', version: 13, isAuto: false },
   'a cluster version that rises by itself': { table: 'version', version: 13, isAuto: true },
   'a role': {
@@ -326,6 +309,17 @@ export const ROWS: Readonly<Record<string, StateRow>> = {
     time: TIME,
     isDeleted: true,
     by: { actor: 'ip:10.0.0.7', reason: '' },
+    node: encodeRow(LIMITS_NODE).value,
+  },
+  'a value that a key had, with its flags': {
+    table: 'past',
+    path: '/kv/limits',
+    revision: toRevision(71),
+    ordinal: 0,
+    time: TIME,
+    isDeleted: true,
+    by: { actor: 'ip:10.0.0.7', reason: '' },
+    flags: '42',
     node: encodeRow(LIMITS_NODE).value,
   },
   'a suspect': {
