@@ -449,6 +449,8 @@ export interface DeleteImpact {
   /** Why the value history would not keep all of these values. Absent if it would. */
   readonly lossReason?: string;
   readonly ephemeralNodes: number;
+  /** The first locks, permits and keys that running programs would lose, each as a clause. */
+  readonly heldLocks: readonly string[];
 }
 
 /** A deleted node whose last value can be restored. */

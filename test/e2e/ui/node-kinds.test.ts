@@ -81,7 +81,7 @@ test('Delete names the program that holds a lock, and so does its entry in Event
   await holder.lock('/locks/web/report').acquire();
   const [node] = (await ui().client.list('/locks/web/report')).nodes;
   const { page } = await ui().open('tree/locks/web');
-  const warning = dialog(page).locator('.error', { hasText: 'from running programs' });
+  const warning = dialog(page).locator('.error', { hasText: `${label} holds the lock` });
   await button(page, 'Delete').click();
   await warning.waitFor();
   await goTo(page, `tree${node!.path}`);

@@ -107,3 +107,15 @@ test('tree remove --dry-run warns of a value that the history will not keep', as
   await admin.create('/jobs/job-', 'x', { sequential: true });
   expect(await tree('remove', '-r', '/jobs', '--dry-run')).toContain('cannot be undone');
 });
+
+test('tree remove names the program whose lock it takes, and no waiter', async () => {
+  await using holder = connect(consul.harness.address, { token, label: 'report pid 7 on host-a' });
+  await holder.lock('/locks/report').acquire();
+  const waiter = await holder.session();
+  await waiter.create('/locks/report/waiter', '', { kind: 'ephemeral' });
+  const warning = 'warning: report pid 7 on host-a holds the lock /locks/report';
+  expect(await tree('remove', '-r', '/locks', '--dry-run')).toContain(warning);
+  expect(await tree('remove', '/locks/report/waiter')).not.toContain('warning');
+  const [node] = (await admin.list('/locks/report')).nodes;
+  expect(await tree('remove', node!.path)).toContain(warning);
+});

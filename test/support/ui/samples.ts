@@ -344,6 +344,7 @@ export function makeSampleViews(
         children: 3,
         values: 1,
         ephemeralNodes: 0,
+        heldLocks: [],
         mayWrite: true,
       },
       history: [

@@ -36,7 +36,7 @@ import { note, printable, printResult, printText } from '../../output.js';
 import { listNodes } from '../../paginated-listing.js';
 import { readPayload } from '../../values/node-data.js';
 import { refuseOnWindows } from '../../windows.js';
-import { warnOfValueLoss } from './warnings.js';
+import { listLockWarnings, warnOfValueLoss } from './warnings.js';
 
 /** The version and revision of a node after a write. */
 interface WriteResult {
@@ -330,6 +330,7 @@ async function runRemove(client: api.Client, path: string, options: Flags): Prom
   if (recursive && version !== undefined) {
     throw new UsageError('--if-version cannot be combined with -r', 'omit one of them');
   }
+  const warnings = await listLockWarnings(client, path);
   await withPathHint(client, path, () => {
     if (dryRun) return previewRemoval(client, path, options);
     const audit = auditInfo(options);
@@ -337,6 +338,7 @@ async function runRemove(client: api.Client, path: string, options: Flags): Prom
       ? removeAll(client, path, audit)
       : removeOne(client, path, { ...audit, version });
   });
+  for (const warning of warnings) note(warning);
 }
 
 async function removeOne(

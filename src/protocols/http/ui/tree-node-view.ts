@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { explainValueLoss } from '../../../common/catalog/value-retention.js';
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
+import { describeHeldLock } from '../../../common/format/held-locks.js';
 import type { NodeVersion } from '../../../common/model/audit-records.js';
 import { invalidArgument } from '../../../common/model/errors.js';
 import { asRevision } from '../../../common/model/id-types.js';
@@ -17,8 +18,8 @@ import { localOnlyError } from '../auth.js';
 import { findLastChange, listNodesToDelete } from '../conditional-delete.js';
 import { UI_ROWS_MAX, UI_VALUE_BYTES_MAX } from '../limits.js';
 import type { ViewDataSource } from './data-source.js';
-import { findQueuePanel } from './queue-lookup.js';
 import { parseCount, type Query } from './query-params.js';
+import { findQueuePanel, listHeldLocks } from './queue-lookup.js';
 import { listGrantedPaths, type NodeListing, search, toChildRow } from './tree-search.js';
 import { isAllowed } from './view-metadata.js';
 
@@ -70,7 +71,7 @@ async function readValue(source: ViewDataSource, path: string) {
     bytes,
     kind,
     children: stat.childCount,
-    ...assessDelete([{ path, stat }]),
+    ...(await assessDelete(source, [{ path, stat }])),
     mayWrite: isAllowed(source, 'write', path),
     ...(text !== undefined && { text }),
   };
@@ -139,11 +140,21 @@ async function listDeleted(
   return { nodes, hasMore: result?.more ?? false };
 }
 
-function assessDelete(nodes: readonly Pick<TreeNode, 'path' | 'stat'>[]): DeleteImpact {
+/** `nodes` begins with the topmost. The locks below it are read only if it has all descendants. */
+async function assessDelete(
+  source: ViewDataSource,
+  nodes: readonly Pick<TreeNode, 'path' | 'stat'>[],
+): Promise<DeleteImpact> {
+  const {
+    path,
+    stat: { childCount },
+  } = nodes[0]!;
+  const heldLocks = nodes.length > childCount ? await listHeldLocks(source, path) : [];
   const lossReason = explainValueLoss(nodes);
   return {
     values: nodes.filter(({ stat }) => stat.dataLength > 0).length,
     ephemeralNodes: nodes.filter(({ stat }) => stat.kind === 'ephemeral').length,
+    heldLocks: heldLocks.map(describeHeldLock),
     ...(lossReason && { lossReason }),
   };
 }
@@ -157,7 +168,7 @@ async function summarizeSubtree(source: ViewDataSource, path: string): Promise<S
     nodes: nodes.length,
     children: children.length,
     firstNames: children.slice(0, SAMPLE_NAMES_MAX).map((node) => lastPathSegment(node.path)),
-    ...assessDelete(nodes),
+    ...(await assessDelete(source, nodes)),
     revision: findLastChange(nodes),
   };
 }

@@ -106,10 +106,21 @@ function SubtreePreview({ subtree }: { readonly subtree: SubtreeSummary }) {
 
 /** Says which running programs a deletion affects, and whether it can be undone. */
 function Consequences({ impact }: { readonly impact: DeleteImpact }) {
-  const { values, ephemeralNodes, lossReason } = impact;
+  const { values, ephemeralNodes, heldLocks, lossReason } = impact;
   return (
     <>
-      {ephemeralNodes > 0 && (
+      {heldLocks.length > 0 && (
+        <Warning>
+          <b>This breaks what a running program holds.</b> Another can take over before it has
+          stopped.
+          {[...new Set(heldLocks)].map((text) => (
+            <span key={text} class="held-lock">
+              {text}
+            </span>
+          ))}
+        </Warning>
+      )}
+      {ephemeralNodes > heldLocks.length && (
         <Warning>
           This takes {formatCount(ephemeralNodes, 'ephemeral node')} from running programs.
         </Warning>
