@@ -1,14 +1,14 @@
 /**
  * Turns clients' signals into shared penalties (`model/shared-penalty.ts`). A caller's signal goes
  * to the member of the instance's session, and only makes it ping the server. That member alone
- * announces the penalty, for as long as the server's connection is open. Any message may be lost:
- * callers report again, pings and penalties are repeated, and an unrenewed penalty expires.
+ * announces the penalty. Any message may be lost: callers report again, pings and penalties are
+ * repeated, and an unrenewed penalty expires.
  */
 import { instancePath } from '../../../common/codec/instance.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import { RateLimiter } from '../../../common/lib/rate-limiter.js';
 import { SHARED_PENALTY_VERSION } from '../../../common/model/cluster-version.js';
-import type { MemberId } from '../../../common/model/id-types.js';
+import type { MemberId, SessionId } from '../../../common/model/id-types.js';
 import { qualifyName, toClientName } from '../../../common/model/namespace.js';
 import { validateName } from '../../../common/model/path.js';
 import type { OverdueCall, PenaltyUpdate } from '../../../common/model/peer-messages.js';
@@ -41,6 +41,7 @@ type InstanceName = Omit<OverdueCall, 'type'>;
 /** A server of this member that is failing, or was pinged recently. */
 interface Server extends InstanceName {
   readonly connection: ClientConnection;
+  readonly session: SessionId;
   readonly incarnation: number;
   failingUntilMs: number;
   pingedAtMs: number;
@@ -168,12 +169,22 @@ export class PenaltySignals {
     const path = instancePath(name.service, name.id);
     const server = this.#servers.get(path);
     if (server === undefined) return undefined;
-    const isCurrent =
-      this.#findConnection(name) === server.connection &&
-      this.#deps.state.tree.stat(path)?.incarnation === server.incarnation;
-    if (isCurrent) return server;
+    if (this.#isCurrent(server, path)) return server;
     this.#remove(server);
     return undefined;
+  }
+
+  /** This member closes the connection of a frozen server some seconds before its session expires. */
+  #isCurrent(server: Server, path: string): boolean {
+    const { state, sessions, self } = this.#deps;
+    const stat = state.tree.stat(path);
+    if (stat?.incarnation !== server.incarnation || stat.owner !== server.session) return false;
+    const connection = sessions.getConnection(server.session);
+    if (connection === server.connection) return true;
+    const hasReconnected =
+      state.tree.session(server.session)?.member !== self ||
+      (connection !== undefined && this.#answersPings.has(connection));
+    return server.announced === 'unresponsive' && !hasReconnected;
   }
 
   #addServer({ service, id }: InstanceName, connection: ClientConnection): Server {
@@ -182,6 +193,7 @@ export class PenaltySignals {
       service,
       id,
       connection,
+      session: connection.binding.session,
       incarnation: this.#deps.state.tree.stat(path)!.incarnation,
       failingUntilMs: 0,
       pingedAtMs: Number.NEGATIVE_INFINITY,

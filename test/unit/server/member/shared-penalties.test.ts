@@ -84,6 +84,22 @@ test('a server that does not respond to a ping has a penalty until it does', () 
   expect(listPenalties(caller)).toEqual(['s0', '']);
 });
 
+test('an unresponsive server keeps its penalty without a connection, until it has a new one', () => {
+  const { trio, owner, other, servers, caller, signal, advance } = setUp();
+  for (const id of ['s0', 's1']) signal(caller, 'overdue', id);
+  advance(600);
+  for (const server of servers.slice(0, 2)) server.attachment.close('local');
+  advance(450);
+  expect(listPenalties(caller).at(-1)).toBe('s0,s1');
+  for (const [i, core] of [owner, other].entries()) {
+    const client = trio.connect(core, [ROOT_USER]);
+    client.submit({ type: 'optIn', delivery: 'ping' });
+    client.attachSession(owner.tree.stat(`/services/web/s${i}`)!.owner, i + 1);
+  }
+  advance(450);
+  expect(listPenalties(caller).at(-1)).toBe('');
+});
+
 test('lying callers cause one ping a second, and no penalty', () => {
   const { trio, servers, caller, subscribe, signal, advance } = setUp();
   const liars = [caller, subscribe(), subscribe()];
