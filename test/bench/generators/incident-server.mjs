@@ -14,7 +14,7 @@ const HANDLERS = {
 
 let handle = HANDLERS.healthy;
 
-async function register({ sdk, endpoints, service, hasOwnNetwork }) {
+async function register({ sdk, endpoints, service, hasOwnNetwork, isRegistered = true }) {
   const address = hasOwnNetwork
     ? networkInterfaces().eth0.find(({ family }) => family === 'IPv4').address
     : '127.0.0.1';
@@ -22,7 +22,7 @@ async function register({ sdk, endpoints, service, hasOwnNetwork }) {
     request.url === '/health' ? response.end() : handle(response),
   );
   await once(server.listen(0, address), 'listening');
-  await (await import(sdk)).connect(endpoints).register(service, server);
+  if (isRegistered) await (await import(sdk)).connect(endpoints).register(service, server);
   return { address, port: getPort(server) };
 }
 

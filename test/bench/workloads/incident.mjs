@@ -3,7 +3,7 @@
  * kinds of callers run at the same time against the same servers. A central HAProxy is the control.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startGenerator } from '../generators/generator.mjs';
@@ -12,6 +12,8 @@ import { sharedCases } from '../shared-cases.mjs';
 
 const SERVER = fileURLToPath(new URL('../generators/incident-server.mjs', import.meta.url));
 const CALLERS = fileURLToPath(new URL('../generators/incident-callers.mjs', import.meta.url));
+const PYTHON_SERVER = fileURLToPath(new URL('../generators/incident-server.py', import.meta.url));
+const PYTHON = fileURLToPath(new URL('../../../sdk/python/.venv/bin/python', import.meta.url));
 const SERVICE = 'web';
 const SERVER_COUNT = 5;
 const DEADLINE_MS = 5_000;
@@ -28,17 +30,27 @@ const CALLER_KINDS = [
   { name: '40 callers', count: 40 },
 ];
 
-const setHandler = (name) => (server) => server.request({ step: 'setHandler', name });
+const setHandler = (name) => (server) => server.setHandler(name);
+const freeze = ({ pid }) => process.kill(pid, 'SIGSTOP');
+const goals = { '40 callers': '≤ 12' };
 
 /** No name is part of another, so that `--case` can select each. */
 const FAULTS = [
   { name: 'no fault', inject: () => {} },
-  { name: 'crash', inject: ({ pid }) => process.kill(pid, 'SIGKILL') },
-  { name: 'hung process', inject: ({ pid }) => process.kill(pid, 'SIGSTOP') },
-  { name: 'handler fails', inject: setHandler('errors'), goals: { '40 callers': '≤ 50' } },
-  { name: 'handler stuck', inject: setHandler('stuck'), goals: { '40 callers': '≤ 45' } },
-  { name: 'power-off with deadline', inject: powerOff },
+  { name: 'crash', inject: ({ pid }) => process.kill(pid, 'SIGKILL'), goals },
+  { name: 'hung process', inject: freeze, goals },
+  { name: 'handler fails', inject: setHandler('errors'), goals },
+  { name: 'handler stuck', inject: setHandler('stuck'), goals },
+  { name: 'power-off with deadline', inject: powerOff, goals },
   { name: 'power-off without deadline', inject: powerOff, hasDeadline: false },
+  { name: 'hangs under an agent', inject: freeze, startFaulty: startUnderAgent, goals },
+  { name: '500 under an agent', inject: setHandler('errors'), startFaulty: startUnderAgent },
+  ...(existsSync(PYTHON)
+    ? [
+        { name: 'hangs in Python', inject: freeze, startFaulty: startInPython, goals },
+        { name: '500 in Python', inject: setHandler('errors'), startFaulty: startInPython },
+      ]
+    : []),
 ];
 
 export const incident = {
@@ -58,7 +70,7 @@ function describeMissing() {
   return canUnshare ? undefined : 'cannot create a network namespace; run as root';
 }
 
-function createCases({ name, inject, goals = {}, hasDeadline = true }) {
+function createCases({ name, goals = {}, hasDeadline = true, ...fault }) {
   const metrics = CALLER_KINDS.flatMap((kind, i) => {
     const label = `${name}, ${kind.name}`;
     const select =
@@ -79,7 +91,7 @@ function createCases({ name, inject, goals = {}, hasDeadline = true }) {
     return hasDeadline ? [failedCalls] : [failedCalls, longestWait];
   });
   const deadlineMs = hasDeadline ? DEADLINE_MS : undefined;
-  return sharedCases((context) => measure(context, inject, deadlineMs), metrics);
+  return sharedCases((context) => measure(context, fault, deadlineMs), metrics);
 }
 
 function toFailedCalls({ failed, longestWaitMs }) {
@@ -91,21 +103,18 @@ function toLongestWait({ longestWaitMs, pending }) {
   return { value: longestWaitMs / 1000, notes };
 }
 
-async function measure({ system, settings, metered }, inject, deadlineMs) {
+async function measure({ system, settings, metered }, fault, deadlineMs) {
+  const { inject, startFaulty = startWithSdk } = fault;
   const target = { sdk: system.sdk, endpoints: system.endpoints, service: SERVICE };
-  const hasOwnNetwork = (i) => i === 0 && inject === powerOff;
-  const servers = Array.from({ length: SERVER_COUNT }, (_, i) =>
-    startGenerator(SERVER, { namespaces: hasOwnNetwork(i) }),
-  );
   const callers = startGenerator(CALLERS);
   const proxies = [];
   const dir = makeTempDir();
+  const servers = [
+    startFaulty({ system, dir, target, hasOwnNetwork: inject === powerOff }),
+    ...Array.from({ length: SERVER_COUNT - 1 }, () => startWithSdk({ target })),
+  ];
   try {
-    const backends = await Promise.all(
-      servers.map((server, i) =>
-        server.request({ step: 'register', ...target, hasOwnNetwork: hasOwnNetwork(i) }),
-      ),
-    );
+    const backends = await Promise.all(servers.map((server) => server.listen()));
     for (const { startProxy, count } of CALLER_KINDS) {
       if (startProxy === undefined) {
         await callers.request({
@@ -132,16 +141,60 @@ async function measure({ system, settings, metered }, inject, deadlineMs) {
   }
 }
 
+/** Starts a server of Node.js. `listen` registers it, and resolves with its address and port. */
+function startWithSdk({ target, hasOwnNetwork = false, isRegistered = true }) {
+  const server = startGenerator(SERVER, { namespaces: hasOwnNetwork });
+  return {
+    ...server,
+    listen: () => server.request({ step: 'register', ...target, hasOwnNetwork, isRegistered }),
+    setHandler: (name) => server.request({ step: 'setHandler', name }),
+  };
+}
+
+/** The server has no check of its own, so it gets the default probe. */
+function startUnderAgent({ system, dir, target }) {
+  const server = startWithSdk({ target, isRegistered: false });
+  const services = join(dir, 'services');
+  let agent;
+  const listen = async () => {
+    const backend = await server.listen();
+    mkdirSync(services, { mode: 0o700 });
+    const definition = JSON.stringify({ service: SERVICE, port: backend.port });
+    writeFileSync(join(services, 'web.yaml'), definition, { mode: 0o600 });
+    const flags = ['--services', services, '--name', 'faulty', '--address', backend.address];
+    agent = startAgent({ system, dir: join(dir, 'faulty'), port: 'off', flags });
+    return backend;
+  };
+  return { ...server, listen, end: () => Promise.all([server.end(), agent && end(agent)]) };
+}
+
+function startInPython({ target }) {
+  const server = {
+    pid: undefined,
+    child: undefined,
+    async listen() {
+      const [port] = await freePorts(1);
+      const args = [PYTHON_SERVER, target.endpoints.join(), SERVICE, `${port}`];
+      server.child = start(PYTHON, args, { stdio: ['pipe', 'ignore', 'pipe'] });
+      server.pid = server.child.pid;
+      return { address: '127.0.0.1', port };
+    },
+    setHandler: (name) => server.child.stdin.write(`${name}\n`),
+    end: () => server.child && end(server.child),
+  };
+  return server;
+}
+
 /** Stops a server and drops its packets. The rules are in its own network namespace, and end with it. */
 function powerOff({ pid }) {
   process.kill(pid, 'SIGSTOP');
   execFileSync('nsenter', ['--target', `${pid}`, '--net', 'nft', DROP_ALL_PACKETS]);
 }
 
-function startAgent({ system, dir, port }) {
+function startAgent({ system, dir, port, flags = [] }) {
   const disabled = ['consul', 'dns', 'xds', 'http'].flatMap((api) => [`--${api}-port`, 'off']);
-  const flags = ['--data-dir', join(dir, 'agent'), '--proxy-port', `${port}`, ...disabled];
-  return system.startCommand('agent', ...flags);
+  const listeners = ['--proxy-port', `${port}`, ...disabled];
+  return system.startCommand('agent', '--data-dir', join(dir, 'agent'), ...listeners, ...flags);
 }
 
 /** Starts HAProxy with active and passive health checks. It closes the connections to a failed server. */
