@@ -67,7 +67,9 @@ async function measure({ system, settings, metered }, catalog) {
   };
   try {
     await registrants.request({ step: 'register', sdk, endpoints, ...catalog });
-    const { term, appliedIndex } = await client.status();
+    const { term } = await client.status();
+    // The member's own index may lag behind the last registrations, unlike a linearizable read.
+    const { revision } = await client.instances('s0');
     // The registrations must leave Eureka's delta, which covers three minutes.
     await sleep(settings.minuteSeconds * 2_700);
     const none = await runPhase();
@@ -83,7 +85,7 @@ async function measure({ system, settings, metered }, catalog) {
     const restart = await runPhase(() => restartFollower(system, settings));
     const { slowestMs: coldMs } = await readers.request({ step: 'stopReaders' });
     const elections = (await client.status()).term - term;
-    const removals = catalog.instances - (await countUnchanged(client, appliedIndex));
+    const removals = catalog.instances - (await countUnchanged(client, revision));
     return {
       none,
       all: { ...all, slowestMs, failures: failures.length, notes: [...new Set(failures)] },
