@@ -10,6 +10,7 @@ from dataclasses import dataclass
 import aetcd
 import httpx
 import rollcall
+
 from features import EtcdFeatures, RollcallFeatures
 
 
