@@ -77,6 +77,8 @@ const PRECONDITIONS: Readonly<Record<string, string>> = {
   'GET /v1/agent/health/service/name/:name': 'maintenance',
   attach: 'WRONG_SECRET',
   'Sessions.Touch': 'NO_SESSION',
+  // CloseRegistration precedes it, and has ended the stream.
+  'Catalog.AnswerPing': 'NO_NODE',
   updateInstance: 'REPLACED',
   'command attachSession': 'WRONG_SECRET',
   'command updateInstance': 'REPLACED',

@@ -85,6 +85,7 @@ const MESSAGE_FIELDS: Readonly<Record<string, (target: Target) => object>> = {
   }),
   StreamShareRequest: () => ({ request: { offer: { keys: ['key'] } } }),
   SetStateRequest: () => ({ state: 4 }),
+  PromoteRequest: () => ({ expectedPrimary: undefined }),
   SetServiceRequest: () => ({ settings: { minimumHealthy: 9 } }),
   SetSplitRequest: () => ({ version: 'version=8', weight: 0 }),
   ChangeRolloutRequest: () => ({ requireRollout: { version: 'version=7' }, force: false }),

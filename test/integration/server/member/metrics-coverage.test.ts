@@ -41,8 +41,8 @@ const CONSTANT_METRICS = new Set([
 ]);
 /**
  * Metrics that this test skips because `comparison.test.ts`, `disk-health.test.ts`,
- * `metrics.test.ts` or a protocol adapter's tests cover them. The free disk space metric is skipped
- * because other processes change it too.
+ * `metrics.test.ts`, `holders.test.ts` or a protocol adapter's tests cover them. The free disk
+ * space metric is skipped because other processes change it too.
  */
 const TESTED_ELSEWHERE = new Set([
   'rollcall_listener_connections',
@@ -57,6 +57,7 @@ const TESTED_ELSEWHERE = new Set([
   'rollcall_backup_age_seconds',
   'rollcall_backup_interval_seconds',
   'rollcall_overloaded',
+  'rollcall_group_unserved_keys',
   'rollcall_rollout',
   'rollcall_split_weight_percent',
   'rollcall_split_share_percent',
