@@ -59,7 +59,11 @@ export class KeyOutages implements ServiceIndex {
       const end = path.lastIndexOf('/');
       const part = PARTS.find((name) => path.endsWith(name, end));
       const group = part && path.slice(0, end - part.length);
-      if (!group || !this.#state.tree.locks.queues.groups.has(group)) continue;
+      if (!group) continue;
+      if (!this.#state.tree.locks.queues.groups.has(group)) {
+        this.#groups.delete(group);
+        continue;
+      }
       const outages = this.#groups.getOrInsertComputed(group, () => {
         return { released: new Map(), troubled: new Map(), crashedAt: 0 };
       });

@@ -318,6 +318,15 @@ describe('keys without a running owner', () => {
     expect(isRetained(MINUTE)).toBe(false);
   });
 
+  test('a group that is used again does not count the time in which it had no keys', () => {
+    const fixture = new Fixture();
+    fixture.apply({ kind: 'closeSession' }, fixture.join(0, ['a'], ['a']).session);
+    fixture.apply(remove(`${GROUP}/shares/${hash(1)}`));
+    fixture.driver.time += 5 * MINUTE;
+    fixture.join(1, ['a'], []);
+    expect(fixture.readKeys()).toEqual({ a: 'unowned' });
+  });
+
   test('after a checkpoint, a key without an owner counts from then, not from its list', () => {
     const fixture = new Fixture();
     fixture.join(0, ['a'], ['a']);
