@@ -52,7 +52,7 @@ export const SLICES = {
     debian: ['redis-server', 'iproute2', 'iputils-arping', 'bind9-dnsutils', 'zstd'],
   },
   'e2e/client': { debian: ['iproute2'] },
-  'e2e/ui': { debian: ['nginx-light'] },
+  'e2e/ui': { debian: ['nginx-light', 'libnss3-tools'] },
   'compat/agent': {
     debian: [...JAVA, 'iproute2', 'golang-go', 'nginx-light', 'redis-server', 'systemd'],
   },

@@ -99,13 +99,21 @@ async function send(path: string, options: RequestOptions): Promise<Response> {
   throw await toApiError(response, isWrite);
 }
 
+/** The statuses with which a proxy reports that it has not reached a member. */
+const GATEWAY_STATUSES: readonly number[] = [502, 503, 504];
+
 async function toApiError(response: Response, isWrite: boolean): Promise<ApiError> {
-  const body = await response.json().catch(() => ({}));
-  const { code = `HTTP ${response.status}`, detail = response.statusText, outcome } = body;
+  const { status } = response;
+  const { code, detail, outcome } = (await response.json().catch(() => undefined)) ?? {};
   // A proxy may have returned a 5xx error for a write that was applied.
-  const isOutcomeUnknown =
-    outcome === undefined ? isWrite && response.status >= 500 : outcome === 'unknown';
-  return new ApiError(String(code), String(detail), isOutcomeUnknown);
+  const isOutcomeUnknown = outcome === undefined ? isWrite && status >= 500 : outcome === 'unknown';
+  if (code !== undefined && detail !== undefined)
+    return new ApiError(String(code), String(detail), isOutcomeUnknown);
+  return new ApiError(
+    GATEWAY_STATUSES.includes(status) ? 'UNREACHABLE' : `HTTP ${status}`,
+    `The member, or a proxy in front of it, responded with status ${status}.`,
+    isOutcomeUnknown,
+  );
 }
 
 const API = '../api/v1/';

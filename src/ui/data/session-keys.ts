@@ -16,6 +16,12 @@ import { discardUserState } from './identity.js';
  */
 const SESSION_ENTRY = `rollcall.session-key:${location.pathname}`;
 
+/**
+ * The key of a user who has not signed in. The header marks a request of the web UI, whose Basic
+ * credentials can only be those of a proxy.
+ */
+const NO_SESSION_KEY = 'none';
+
 /** This tab's session key, kept in memory if the browser does not allow storing it. */
 let unstoredKey = '';
 
@@ -27,7 +33,7 @@ export function keyHeaders(): Record<string, string> {
   const sessionKey = getSessionKey();
   const relayKey = readEntry(UI_RELAY_ENTRY);
   return {
-    ...(sessionKey !== '' && { [UI_SESSION_HEADER]: sessionKey }),
+    [UI_SESSION_HEADER]: sessionKey || NO_SESSION_KEY,
     ...(relayKey !== '' && { [UI_RELAY_HEADER]: relayKey }),
   };
 }

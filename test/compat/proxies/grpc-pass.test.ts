@@ -12,7 +12,7 @@ import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 import { hasCommand, Program, readCodeBlocks, removeDir } from '../../support/system/languages.js';
 
 const { text: DOCUMENTED } = readCodeBlocks('docs/operations/operating.md').find(
-  ({ language }) => language === 'nginx',
+  ({ language, text }) => language === 'nginx' && text.includes('grpc_pass'),
 )!;
 const CUT_STREAM = 'client intended to send too large';
 

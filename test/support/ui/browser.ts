@@ -23,8 +23,10 @@ export const missingBrowser =
 /** Every other name and address fails to resolve, so no link or redirect can leave loopback. */
 const RESOLVER_RULES = `MAP ${HOST} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.*, EXCLUDE ::1`;
 
-export function launchBrowser(): Promise<Browser> {
+/** `home` is a home directory whose certificate database the browser uses. */
+export function launchBrowser(home?: string): Promise<Browser> {
   return chromium.launch({
+    ...(home !== undefined && { env: { ...process.env, HOME: home } }),
     executablePath: executablePath!,
     args: ['--no-sandbox', `--host-resolver-rules=${RESOLVER_RULES}`],
   });
