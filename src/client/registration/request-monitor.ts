@@ -1,11 +1,13 @@
 /**
  * Decides whether a server is failing (`model/shared-penalty.ts`): since its third request after the
  * last success, it has had none for twice as long as usual. Errors and stuck handlers are thus one
- * case. The usual wait includes those that long polls, failing routes and incidents have caused. A
+ * case. The usual wait includes those that long polls and failing routes have caused. A
  * server that has recently failed requests, as one that sheds load, needs a longer run of them.
  *
- * Health checks succeed on a server that fails every call. A success therefore counts only if its
- * route has at least half as many recent successes as those of the waiting requests, on average.
+ * Only routes with recent successes count, so a first long poll or a poison path is no failure. Health
+ * checks succeed on a server that fails every call. A failure therefore outlasts the success of a
+ * known route that is used less than half as much as those of the waiting requests, until such
+ * successes are twice as many as those requests.
  */
 import type { Time } from '../../common/lib/environment.js';
 import {
@@ -24,6 +26,8 @@ interface Wait {
   requests: number;
   /** The number of those that have closed. */
   failures: number;
+  /** The successes that have not ended the failure. */
+  minorSuccesses: number;
   /** The sum of the recent successes of their routes. */
   routeUse: number;
   /** The arrival of the request from which the wait is timed. */
@@ -39,7 +43,7 @@ export class RequestMonitor {
   readonly #timer: DeadlineTimer;
   readonly #usualWaits = new AbortThreshold();
   readonly #routes = new RecentRoutes();
-  #wait: Wait = { requests: 0, failures: 0, routeUse: 0, sinceMs: 0 };
+  #wait = createWait();
   /** The longest recent run of failures. It decays with every success. */
   #usualFailures = 0;
   #isClosed = false;
@@ -55,24 +59,28 @@ export class RequestMonitor {
   onRequest(url: string, hasSucceeded: () => boolean): () => void {
     const wait = this.#wait;
     const route = toRoute(url);
-    const use = this.#routes.count(route);
+    const use = this.#routes.getUse(route);
+    const weight = use > 0 ? 1 : 0;
+    const unknownSinceMs = use > 0 ? undefined : this.#time.nowMs();
     let isCounted = false;
     const check = (): void => {
       if (isCounted || this.#isClosed || !hasSucceeded()) return;
       isCounted = true;
-      wait.requests--;
+      wait.requests -= weight;
       wait.routeUse -= use;
-      this.#onSuccess(route, wait === this.#wait);
+      if (unknownSinceMs !== undefined && wait === this.#wait) this.#learnRoute(unknownSinceMs);
+      this.#onSuccess(route, wait === this.#wait ? weight : 0);
     };
+    wait.requests += weight;
     wait.routeUse += use;
     wait.checkLatest = check;
-    if (++wait.requests === this.#requestsMin) {
+    if (weight > 0 && wait.requests === this.#requestsMin) {
       wait.sinceMs = this.#time.nowMs();
       this.#timer.fireBy(wait.sinceMs + OVERDUE_MS_MIN);
     }
     return () => {
       check();
-      if (!isCounted) wait.failures++;
+      if (!isCounted) wait.failures += weight;
     };
   }
 
@@ -85,22 +93,36 @@ export class RequestMonitor {
     return FAILING_REQUESTS_MIN + Math.floor(OVERDUE_FACTOR * this.#usualFailures);
   }
 
-  #onSuccess(route: string, isOfThisWait: boolean): void {
-    const { requests, failures, routeUse, sinceMs } = this.#wait;
-    if (OVERDUE_FACTOR * this.#routes.count(route) * requests < routeUse) return;
-    const nowMs = this.#time.nowMs();
-    const wasTimed = requests + Number(isOfThisWait) >= this.#requestsMin;
-    this.#usualWaits.addResponse(wasTimed ? nowMs - sinceMs : 0, nowMs);
-    // A long outage says nothing about sporadic errors, and would be remembered for too long.
-    const run = Math.min(failures, this.#requestsMin);
-    this.#usualFailures = Math.max(run, this.#usualFailures * (1 - 1 / SUCCESS_SAMPLES));
+  /** `ownRequests` is 1 if the request was one of the current wait, and otherwise 0. */
+  #onSuccess(route: string, ownRequests: number): void {
+    const { requests, routeUse, failingSinceMs } = this.#wait;
+    const isMinor = OVERDUE_FACTOR * this.#routes.getUse(route) * requests < routeUse;
+    const mayBeCheck = isMinor && failingSinceMs !== undefined && this.#routes.has(route);
+    if (mayBeCheck && ++this.#wait.minorSuccesses <= OVERDUE_FACTOR * requests) return;
+    if (!isMinor) this.#learn(requests + ownRequests >= this.#requestsMin);
     this.#routes.add(route);
     this.#endWait();
   }
 
+  /** A route counts from its first success on, so the wait for that one must be learned too. */
+  #learnRoute(sinceMs: number): void {
+    const nowMs = this.#time.nowMs();
+    this.#usualWaits.addResponse(Math.min(nowMs - sinceMs, FAILURE_PENALTY_MS_MAX), nowMs);
+  }
+
+  /** The length of an outage is not learned, because it would hide the next one. */
+  #learn(wasTimed: boolean): void {
+    const { failures, sinceMs, failingSinceMs } = this.#wait;
+    const nowMs = this.#time.nowMs();
+    const wasOutage = failingSinceMs !== undefined && failures > 0;
+    this.#usualWaits.addResponse(wasTimed && !wasOutage ? nowMs - sinceMs : 0, nowMs);
+    const run = Math.min(failures, this.#requestsMin);
+    this.#usualFailures = Math.max(run, this.#usualFailures * (1 - 1 / SUCCESS_SAMPLES));
+  }
+
   #endWait(): void {
     if (this.#wait.failingSinceMs !== undefined) this.#report('recovered');
-    this.#wait = { requests: 0, failures: 0, routeUse: 0, sinceMs: 0 };
+    this.#wait = createWait();
   }
 
   #onTimer(wasPaused: boolean): void {
@@ -121,6 +143,10 @@ export class RequestMonitor {
   }
 }
 
+function createWait(): Wait {
+  return { requests: 0, failures: 0, minorSuccesses: 0, routeUse: 0, sinceMs: 0 };
+}
+
 /** Returns the part of a URL before its query and its first digit, which usually belongs to an ID. */
 function toRoute(url: string): string {
   const end = url.search(/\?|(?<!\/v)\d/);
@@ -133,8 +159,14 @@ class RecentRoutes {
   readonly #counts = new Map<string, number>();
   #next = 0;
 
-  count(route: string): number {
-    return this.#counts.get(route) ?? 0;
+  has(route: string): boolean {
+    return this.#counts.has(route);
+  }
+
+  /** If most successes have a route of their own, as with names in paths, unknown ones count as one. */
+  getUse(route: string): number {
+    const { size } = this.#counts;
+    return this.#counts.get(route) ?? (2 * size > this.#ring.length ? size : 0);
   }
 
   add(route: string): void {
@@ -142,9 +174,13 @@ class RecentRoutes {
     this.#ring[this.#next] = route;
     this.#next = (this.#next + 1) % SUCCESS_SAMPLES;
     if (oldest === route) return;
-    this.#counts.set(route, this.count(route) + 1);
-    if (oldest === undefined) return;
-    if (this.count(oldest) > 1) this.#counts.set(oldest, this.count(oldest) - 1);
-    else this.#counts.delete(oldest);
+    this.#adjust(route, 1);
+    if (oldest !== undefined) this.#adjust(oldest, -1);
+  }
+
+  #adjust(route: string, change: 1 | -1): void {
+    const count = (this.#counts.get(route) ?? 0) + change;
+    if (count === 0) this.#counts.delete(route);
+    else this.#counts.set(route, count);
   }
 }

@@ -5,6 +5,7 @@
  */
 import { DEPARTURES_PER_SERVICE_MAX } from '../model/limits.js';
 import { HEALTH_REASONS, type HealthReason, type ServiceHealth } from '../model/service-health.js';
+import { FAILING_REQUESTS_MIN } from '../model/shared-penalty.js';
 
 /**
  * How long an instance's deregistration or timeout continues to affect the health of its service.
@@ -92,9 +93,12 @@ export function areCallsFailing({ requests, failures, windowMs }: CallWindow): b
   return hasEnoughCalls && failures > FAILING_SHARE * requests;
 }
 
-/** A shared penalty must not hide a failing instance, so its share of the calls counts as failed. */
+/**
+ * A shared penalty must not hide a failing instance, so its share of the calls counts as failed. Slow
+ * requests can raise the penalty too, so callers must have lost enough calls to explain it.
+ */
 function addAvoidedFailures({ calls, up }: HealthInput, avoided: number): CallWindow {
-  if (calls.failures === 0 || avoided === 0) return calls;
+  if (avoided === 0 || calls.failures < FAILING_REQUESTS_MIN * avoided) return calls;
   return {
     ...calls,
     failures: Math.max(calls.failures, (calls.requests * avoided) / Math.max(up, 1)),

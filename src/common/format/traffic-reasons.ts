@@ -107,7 +107,7 @@ function describeFallback(
   const clauses = [
     instance.annotations?.failOpen ? `${causes} (--fail-open)` : causes,
     inactive && `${inactive}, because the intended version is not available`,
-    penalty && `callers avoid it, because ${TEXT_BY_PENALTY[penalty]}`,
+    penalty && `callers with a P2C policy avoid it, because ${TEXT_BY_PENALTY[penalty]}`,
   ].filter(Boolean);
   return clauses.length === 0 ? '' : `, although ${clauses.join(', and ')}`;
 }

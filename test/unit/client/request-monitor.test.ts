@@ -3,6 +3,9 @@ import { expect, test } from 'vitest';
 import { RequestMonitor } from '../../../src/client/registration/request-monitor.js';
 import { SynchronousTime } from '../../support/simulation/synchronous-time.js';
 
+let names = 0;
+const createName = () => `${names++}`.replace(/\d/g, (digit) => 'abcdefghij'[Number(digit)]!);
+
 /** Returns a monitor that has seen 40 successes, 125 ms apart. */
 function setUp(getPath = (_: number) => '/') {
   const time = new SynchronousTime();
@@ -34,12 +37,13 @@ test.each(['error', 'stuck'] as const)('%s: it fails 250 ms after the third requ
 test.each([
   ['one path', () => '/'],
   ['paths with IDs', (i: number) => `/v1/users/${i}?page=${i}`],
+  ['paths with names', () => `/wiki/${createName()}`],
   ['several routes', (i: number) => ['/cart', '/items', '/search'][i % 3]!],
 ])('a health check of any name does not hide the failures of %s', (_, getPath) => {
   const { reports, call, repeat } = setUp((i) => (i % 16 === 0 ? '/v1/check' : getPath(i)));
   repeat(100, (i) => {
     call(getPath(i), 'error');
-    call('/v1/check', 'ok', 0);
+    if (i % 8 === 1) call('/v1/check', 'ok', 0);
   });
   expect(new Set(reports)).toEqual(new Set(['failing']));
   call(getPath(1), 'ok');
@@ -55,11 +59,45 @@ test.each(['/', '/poison'])('poison requests to %s beside successes are no failu
   expect(reports).toEqual([]);
 });
 
-test('after poison requests to an idle server, the success of any route ends the failure', () => {
+test.each(['error', 'stuck'] as const)(
+  '%s on a route without successes is no failure',
+  (outcome) => {
+    const { reports, call, repeat } = setUp();
+    repeat(5, () => call('/poll', outcome, 5_000));
+    expect(reports).toEqual([]);
+  },
+);
+
+test('the success of a new route ends a failure', () => {
   const { reports, call, repeat } = setUp();
-  repeat(5, () => call('/poison', 'error'));
-  call('/rare', 'ok');
+  repeat(5, () => call('/', 'error'));
+  call('/items', 'ok');
   expect(reports).toEqual(['failing', 'recovered']);
+});
+
+test('a minor route ends a failure with twice as many successes', () => {
+  const { reports, call, repeat } = setUp((i) => (i === 0 ? '/items' : '/import'));
+  repeat(4, () => call('/import', 'error'));
+  repeat(8, () => call('/items', 'ok'));
+  expect(reports.at(-1)).toBe('failing');
+  call('/items', 'ok');
+  expect(reports.at(-1)).toBe('recovered');
+});
+
+test('a few errors of the main route are no failure while another route succeeds', () => {
+  const { reports, call, repeat } = setUp((i) => (i === 0 ? '/items' : '/import'));
+  repeat(3, () => call('/import', 'error', 10));
+  repeat(100, () => call('/items', 'ok', 100));
+  expect(reports).toEqual([]);
+});
+
+test('an outage does not hide the next one', () => {
+  const { reports, call, repeat } = setUp();
+  repeat(160, () => call('/', 'error'));
+  repeat(200, () => call('/', 'ok'));
+  expect(reports.at(-1)).toBe('recovered');
+  repeat(5, () => call('/', 'error'));
+  expect(reports.at(-1)).toBe('failing');
 });
 
 test('long polls are no failure once the server has seen one', () => {

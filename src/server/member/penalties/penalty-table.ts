@@ -72,11 +72,12 @@ export class PenaltyTable {
   update({ service, id, cause }: PenaltyUpdate): void {
     const { state, clock } = this.#deps;
     const isKnown = this.has(service, id);
-    if (!isKnown && (cause === 'none' || !state.tree.stat(instancePath(service, id)))) return;
+    const node = isKnown ? undefined : state.tree.get(instancePath(service, id));
+    if (!isKnown && (cause === 'none' || node === undefined)) return;
     const row = this.#rows.getOrInsertComputed(service, () => {
       return { penalties: new ServicePenalties(), sent: new Map(), dueMs: 0, isThrottled: false };
     });
-    row.penalties.update(id, cause, clock.nowMs());
+    row.penalties.update(id, cause, clock.nowMs(), node && decodeInstance(node)?.zone);
     if (isKnown && cause !== 'none') return;
     if (row.isThrottled) row.dueMs = 0;
     else this.#refresh(service, row);

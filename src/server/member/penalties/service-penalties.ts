@@ -2,7 +2,8 @@
  * Decides which of a service's shared penalties are in force (`model/shared-penalty.ts`).
  *
  * If half of the instances have one, the cause is shared, or the others could not carry the load.
- * Those penalties are void until they end, so that the last server to recover is not kept idle.
+ * The same may hold for two in one zone, because callers can prefer their zone. Those penalties are
+ * void until they end, so that the last server to recover is not kept idle.
  */
 import { RateLimiter } from '../../../common/lib/rate-limiter.js';
 import {
@@ -16,6 +17,7 @@ const LIFETIME_MS = PENALTY_BURST * PENALTY_INTERVAL_MS;
 interface Entry {
   readonly cause: PenaltyCause;
   readonly expiresAtMs: number;
+  readonly zone: string;
   isVoid: boolean;
 }
 
@@ -45,18 +47,20 @@ export class ServicePenalties {
     return this.#inForce.size === 0 && nowMs >= this.#updatedAtMs + LIFETIME_MS;
   }
 
-  /** Raises, renews or ends a penalty. */
-  update(id: string, cause: PenaltyCause | 'none', nowMs: number): void {
+  /** Raises, renews or ends a penalty. The instance's zone is needed only to raise it. */
+  update(id: string, cause: PenaltyCause | 'none', nowMs: number, newZone = ''): void {
     this.#updatedAtMs = nowMs;
-    const isVoid = this.#entries.get(id)?.isVoid ?? false;
+    const { isVoid = false, zone = newZone } = this.#entries.get(id) ?? {};
     if (cause === 'none') this.#entries.delete(id);
-    else this.#entries.set(id, { cause, expiresAtMs: nowMs + LIFETIME_MS, isVoid });
+    else this.#entries.set(id, { cause, expiresAtMs: nowMs + LIFETIME_MS, zone, isVoid });
   }
 
   select(nowMs: number, upCount: number, isExempt: (id: string) => boolean): void {
     const [entries, previous] = [this.#entries, this.#inForce];
     for (const [id, { expiresAtMs }] of entries) if (expiresAtMs <= nowMs) entries.delete(id);
     if (2 * entries.size >= upCount) for (const entry of entries.values()) entry.isVoid = true;
+    for (const [zone, group] of Map.groupBy(entries.values(), (entry) => entry.zone))
+      if (zone !== '' && group.length > 1) for (const entry of group) entry.isVoid = true;
     const wanted = [...entries.keys()].filter((id) => !entries.get(id)!.isVoid && !isExempt(id));
     const kept = wanted.filter((id) => previous.has(id));
     if (kept.length < wanted.length && this.#additions.tryAcquire(nowMs))

@@ -4,6 +4,7 @@
 import { expect, test } from 'vitest';
 import {
   DEPARTURE_WINDOW_MS,
+  evaluateHealth,
   type HealthInput,
 } from '../../../../src/common/catalog/service-health.js';
 import { makeServiceHealth } from '../../../support/builders/summary.js';
@@ -62,4 +63,14 @@ const CASES: readonly (readonly [string, string, Partial<HealthInput>])[] = [
 test.each(CASES)('a service with %s is %s', (_, expected, input) => {
   const { health, reason } = makeServiceHealth(input);
   expect(`${health} ${reason}`).toBe(expected);
+});
+
+test.each([
+  ['calls_failing', 5, 3],
+  ['ok', 5, 2],
+  ['ok', 100, 3],
+])('one avoided instance gives %s with %i UP and %i failed calls', (reason, up, failures) => {
+  const input = { up, starting: 0, draining: 0, down: 0, suspect: 0, expected: 0, lost: 0 };
+  const health = evaluateHealth({ ...input, ...calls(1_000, failures) } as HealthInput, 1);
+  expect(health).toMatchObject({ reason, failedShare: failures / 1_000 });
 });

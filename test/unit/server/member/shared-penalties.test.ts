@@ -1,15 +1,22 @@
 /** Tests how three members turn signals into shared penalties, in virtual time. */
 import { describe, expect, test } from 'vitest';
+import { encodeInstance } from '../../../../src/common/codec/instance.js';
 import { SHARED_PENALTY_VERSION } from '../../../../src/common/model/cluster-version.js';
 import { PERMISSIONS_ALL } from '../../../../src/common/model/node.js';
 import type { Core } from '../../../../src/server/member/member-core.js';
+import { spec } from '../../../support/builders/instance.js';
 import { register, setAcl } from '../../../support/state/driver.js';
 import { ROOT_USER, roleBinding, setRule } from '../../../support/state/rbac-driver.js';
 import type { TestClient } from './support.js';
 import { ThreeMemberCluster } from './three-member-cluster.js';
 
 /** The servers of `web` are on one follower, and the caller is on the other. */
-function setUp({ count = 5, version = SHARED_PENALTY_VERSION, answersPings = true } = {}) {
+function setUp({
+  count = 5,
+  version = SHARED_PENALTY_VERSION,
+  answersPings = true,
+  zones = [''],
+} = {}) {
   const trio = new ThreeMemberCluster();
   const [owner, other] = trio.followers as [Core, Core];
   trio.leader.parts.leaderDuties.propose({ kind: 'raiseVersion', version });
@@ -18,7 +25,9 @@ function setUp({ count = 5, version = SHARED_PENALTY_VERSION, answersPings = tru
     if (answersPings) client.submit({ type: 'optIn', delivery: 'ping' });
     client.open(i + 1);
     trio.turn();
-    client.write(register('web', `s${i}`, { port: 8_000 + i }), 1);
+    const [id, port] = [`s${i}`, 8_000 + i];
+    const data = encodeInstance(spec({ service: 'web', id, port, zone: zones[i % zones.length]! }));
+    client.write(register('web', id, { port, data }), 1);
     trio.turn();
     return client;
   });
@@ -221,6 +230,15 @@ test('the penalties of a shared outage are void, also for the last server to rec
   for (const i of [1, 2, 3, 4]) signal(servers[i]!, 'recovered', `s${i}`);
   advance(2_250);
   expect(listPenalties(caller)).toEqual(['s0', '']);
+});
+
+test('two penalties in one zone are void, but not those in other zones', () => {
+  const { servers, caller, signal, advance } = setUp({ count: 9, zones: ['a', 'b', 'c'] });
+  for (const i of [0, 1, 3]) signal(servers[i]!, 'failing', `s${i}`);
+  advance(150);
+  signal(servers[0]!, 'recovered', 's0');
+  advance(1_200);
+  expect(listPenalties(caller)).toEqual(['s0', 's1']);
 });
 
 test('one of two servers gets no penalty, because the other may lack the capacity', () => {
