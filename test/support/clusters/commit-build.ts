@@ -3,9 +3,9 @@
  * are cached in .builds/.
  */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { root } from '../../../scripts/staleness.mjs';
 import type * as Sdk from '../../../src/client/index.js';
@@ -28,20 +28,26 @@ export function loadBuild(dir: string): Build {
   return { dir, main: join(dir, 'dist', 'command', 'main.js'), sdk };
 }
 
+/** Test files run in parallel, so each builds apart, and the first to finish provides the build. */
 export async function buildCommit(commit: string): Promise<Build> {
   const dir = join(root, '.builds', commit);
-  const doneFile = join(dir, '.built');
-  if (existsSync(doneFile)) return loadBuild(dir);
+  if (existsSync(dir)) return loadBuild(dir);
   const run = promisify(execFile);
-  rmSync(dir, { recursive: true, force: true });
-  mkdirSync(dir, { recursive: true });
-  const archive = join(dir, 'sources.tar');
-  await run('git', ['archive', '--output', archive, commit], { cwd: root }).catch((cause) => {
-    throw new Error(`cannot read commit ${commit}: run \`git fetch --unshallow\``, { cause });
-  });
-  await run('tar', ['-xf', archive], { cwd: dir });
-  rmSync(archive);
-  await run(process.execPath, ['scripts/setup.mjs'], { cwd: dir });
-  writeFileSync(doneFile, '');
+  mkdirSync(dirname(dir), { recursive: true });
+  const ownDir = mkdtempSync(`${dir}-`);
+  try {
+    // Some tests start members as another user.
+    chmodSync(ownDir, 0o755);
+    const archive = join(ownDir, 'sources.tar');
+    await run('git', ['archive', '--output', archive, commit], { cwd: root }).catch((cause) => {
+      throw new Error(`cannot read commit ${commit}: run \`git fetch --unshallow\``, { cause });
+    });
+    await run('tar', ['-xf', archive], { cwd: ownDir });
+    rmSync(archive);
+    await run(process.execPath, ['scripts/setup.mjs'], { cwd: ownDir });
+    if (!existsSync(dir)) renameSync(ownDir, dir);
+  } finally {
+    rmSync(ownDir, { recursive: true, force: true });
+  }
   return loadBuild(dir);
 }
