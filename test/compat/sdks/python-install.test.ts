@@ -43,6 +43,7 @@ async function createProject(endpoints: readonly string[]) {
   const env = {
     ...process.env,
     PATH: `${join(dir, 'venv/bin')}:${process.env.PATH}`,
+    TMPDIR: dir,
     ROLLCALL_BIN: MAIN,
     ROLLCALL_ENDPOINTS: endpoints.join(','),
     no_proxy: `127.0.0.1,${process.env.no_proxy ?? ''}`,
@@ -82,7 +83,11 @@ test.for([
     /** Expects that a server registers, responds, and deregisters on SIGTERM. */
     const expectToServe = async (service: string, command: string, call: () => Promise<void>) => {
       const server = start(command);
-      await client.discover(service).ready({ timeoutMs: 60_000 });
+      const ready = client.discover(service).ready({ timeoutMs: 60_000 });
+      await Promise.race([ready, server.ended]).catch(() => {});
+      expect((await client.instances(service)).instances, server.stderr).toMatchObject([
+        { state: 'UP' },
+      ]);
       await call();
       server.child.kill('SIGTERM');
       await server.ended;

@@ -1,5 +1,7 @@
 /** Runs the slow tests of the Python SDK, which start and replace uvicorn and gunicorn. */
 import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { root } from '../../../scripts/staleness.mjs';
@@ -13,9 +15,12 @@ useCpuLock('shared');
 
 test('the slow tests of sdk/python pass', { timeout: COMPILE_TIMEOUT_MS }, async (context) => {
   skipIfMissing(context, describeMissingTools('python'));
+  // The workers of a server leave their lock file there.
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-python-'));
+  context.onTestFinished(() => rmSync(dir, { recursive: true }));
   const options = {
     cwd: join(root, 'sdk/python'),
-    env: { ...process.env, ROLLCALL_BIN: MAIN },
+    env: { ...process.env, ROLLCALL_BIN: MAIN, TMPDIR: dir },
     signal: context.signal,
   };
   const failure = await new Promise((resolve) =>

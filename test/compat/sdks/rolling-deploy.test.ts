@@ -91,6 +91,7 @@ class Server {
     const dir = mkdtempSync(join(tmpdir(), 'rollcall-deploy-'));
     const env = {
       HOME: dir,
+      TMPDIR: dir,
       PORT: `${port}`,
       ROLLCALL_ENDPOINTS: endpoints.join(),
       ...PYTHON_CACHE,
