@@ -48,7 +48,9 @@ async function createProject(endpoints: readonly string[]) {
     ROLLCALL_ENDPOINTS: endpoints.join(','),
     no_proxy: `127.0.0.1,${process.env.no_proxy ?? ''}`,
   };
-  const run = (script: string) => promisify(execFile)('bash', ['-ec', script], { cwd, env });
+  // With a socket as its input, bash can read ~/.bashrc, which may put another Python first.
+  const run = (script: string) =>
+    promisify(execFile)('bash', ['--norc', '-ec', script], { cwd, env });
   const start = (command: string) => {
     const program = new Program(command.split(' '), cwd, env);
     onTestFinished(() => program.kill());
