@@ -64,7 +64,8 @@ async function createProject() {
     NO_PROXY: `.invalid,${process.env.NO_PROXY ?? process.env.no_proxy ?? ''}`,
     ROLLCALL_BIN: MAIN,
   };
-  const run = (script: string) => promisify(execFile)('bash', ['-ec', script], { cwd, env });
+  const run = (script: string) =>
+    promisify(execFile)('bash', ['--norc', '-ec', script], { cwd, env });
   const write = (file: string, text: string) => {
     mkdirSync(dirname(join(cwd, file)), { recursive: true });
     writeFileSync(join(cwd, file), text);
