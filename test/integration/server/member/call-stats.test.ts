@@ -276,7 +276,8 @@ test('trends have one count for each complete minute, and only for services that
   expect(read(2)).toMatchObject({ trends: [{ requests: [0, 1] }], incompleteUntil: 0 });
 });
 
-test('an hour of statistics takes no more memory than it is counted as', () => {
+/** Returns the growth of the heap in an hour, divided by the bytes that the store has counted. */
+function measureHeapRatio(): number {
   const names = Array.from({ length: 500 }, (_, i) => `s${i}/a`);
   const fixture = new Fixture(...names);
   const reports = names.map((name) => report(name, 1));
@@ -287,5 +288,11 @@ test('an hour of statistics takes no more memory than it is counted as', () => {
     return { heap: process.memoryUsage().heapUsed, counted: fixture.calls.bytes };
   };
   const [before, after] = [measureAfter(1), measureAfter(59)];
-  expect((after.heap - before.heap) / (after.counted - before.counted)).toBeLessThan(1.2);
+  return (after.heap - before.heap) / (after.counted - before.counted);
+}
+
+test('an hour of statistics takes no more memory than it is counted as', () => {
+  // The heap also grows when V8 compiles code, so this takes the median of three.
+  const ratios = Array.from({ length: 3 }, measureHeapRatio).sort((a, b) => a - b);
+  expect(ratios[1], `${ratios}`).toBeLessThan(1.2);
 });
