@@ -19,7 +19,7 @@ export class LagTable {
   readonly #clock: Pick<Clock, 'nowMs'>;
   /** Longest first. A shorter lag is kept only if it outlives the longer ones. */
   readonly #entries = new Map<string, readonly Entry[]>();
-  /** The keys of `#entries`. A list of services calls `find` for each, and most have no lags. */
+  /** Indexes `#entries` by service, so that `find` is cheap for the many services without lags. */
   readonly #keysByService = new MultiMap<string, string>();
 
   constructor(clock: Pick<Clock, 'nowMs'>) {

@@ -36,7 +36,7 @@ export function describeUnservedKeys({ unserved, total, isLowerBound }: KeyCount
 /** What each state of a key without a running owner means, and what to do. */
 export const KEY_STATE_HINTS = {
   stuck:
-    'Its owner was told to stop it, but its function has not returned, so it cannot move. Make the function return when its signal aborts, or restart that worker.',
+    'Its signal has aborted, but its function has not returned, so the key cannot move. Make the function return when its signal aborts, or restart that worker.',
   failing:
     "Its function throws, and its owner calls it again after up to 30 s. The worker's log has the whole error.",
   unowned:
