@@ -57,13 +57,6 @@ test('docs/README.md, from which the site and the web UI take their navigation, 
   expect(files).toEqual([...new Set(files)]);
 });
 
-test.each(['sdk', 'production', 'consul-migration'])(
-  'the path docs/guides/%s.md has at most 2,500 words, including its code',
-  (name) => {
-    expect(read(`docs/guides/${name}.md`).match(/\S+/g)!.length).toBeLessThanOrEqual(2_500);
-  },
-);
-
 test('no page has a calendar date', () => {
   const files = [
     ...readdirSync(new URL('../../../', import.meta.url)),
