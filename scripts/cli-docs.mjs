@@ -12,23 +12,27 @@ export const CLI_DOCS = join('docs', 'reference', 'cli.md');
 
 const INTRODUCTION = `# The command line
 
-Every command has \`--help\` with more examples. \`node scripts/cli-docs.mjs --write\` generates this page from the help texts.
+This page is generated from the help texts, with \`node scripts/cli-docs.mjs --write\`. Run a command with \`--help\` to see more examples.
 
-**Which cluster.** A command connects to the members in \`--endpoints\` or \`ROLLCALL_ENDPOINTS\`. Without either, it uses a local cluster that was started in this
-directory or a parent directory, and otherwise 127.0.0.1:8655.
+**Which cluster.** A command connects to the members in \`--endpoints\` or \`ROLLCALL_ENDPOINTS\`. If neither is set, it looks for a local cluster that was started in the current
+directory or one of its parents. If there is none, it connects to 127.0.0.1:8655.
 
-**Lists.** \`rollcall members\` is the same as \`rollcall members list\`. The same applies to every command that has a \`list\`.
+**Lists.** You can omit the subcommand \`list\`. For example, \`rollcall members\` is the same as \`rollcall members list\`.
 
-**Verbs.** \`list\` prints many objects, \`show\` prints one, and \`remove\` deletes one. No command prompts: if a change is refused as risky, \`--force\` makes it anyway.
+**Verbs.** \`list\` prints many objects, \`show\` prints one, and \`remove\` deletes one.
 
-**Output.** Results go to stdout, everything else to stderr. Commands that print data accept \`-o\`; those that only report a change, or print a file or a response
-body, do not. \`-o json\` prints a list as one array, and events as one object on each line. \`-o yaml\` prints a list as
-one sequence, and each event as one document. Later versions may add fields, and never rename one. In a terminal the output has colours, unless \`NO_COLOR\` is set.
+**Risky changes.** No command asks for confirmation. A command refuses a risky change instead, and makes it only if you add \`--force\`.
 
-**Durations** are written as \`500ms\`, \`10s\`, \`2m\` or \`1h30m\`. A number alone means seconds.
+**Output.** Results go to stdout, and everything else to stderr. In a terminal, the output has colors unless \`NO_COLOR\` is set.
+
+**Formats.** Commands that print data accept \`-o json\` and \`-o yaml\`. Commands that only report a change, or that print a file or a response body, do not.
+A list is printed as one JSON array or YAML sequence. A stream of events is printed as one JSON object per line, or one YAML document per event.
+Later versions may add fields to this output, but never rename one.
+
+**Durations** are written as \`500ms\`, \`10s\`, \`2m\` or \`1h30m\`. A number without a unit means seconds.
 
 **Code cache.** To start faster, the CLI of the npm package keeps its compiled code in \`$XDG_CACHE_HOME/rollcall/code\` (by default \`~/.cache/rollcall/code\`). You can
-delete it at any time. The CLI runs without it on Windows, if \`NODE_DISABLE_COMPILE_CACHE=1\` is set, or if the directory is not writable or another user could write to it.
+delete it at any time. To turn the cache off, set \`NODE_DISABLE_COMPILE_CACHE=1\`. The CLI also runs without it on Windows, and if the directory is not writable or another user could write to it.
 
 | Exit code | Meaning |
 |---|---|
@@ -40,7 +44,7 @@ delete it at any time. The CLI runs without it on Windows, if \`NODE_DISABLE_COM
 | 5 | only \`apply --dry-run\`: the cluster differs from the files |
 | 124 | timed out |
 
-\`register\` and \`lock\` exit with the exit code of the command that they run.
+When \`register\` or \`lock\` runs a command, it exits with that command's exit code.
 `;
 
 /** An option that this many commands describe in the same words is described only once. */
@@ -71,7 +75,7 @@ export function renderCliDocs(program) {
     '',
     '## Shared options',
     '',
-    'A command has those that its section names.',
+    'Several commands have these options. The section of each command lists the ones that it accepts.',
     '',
     renderOptionTable(sharedOptions),
     ...sections,
