@@ -193,8 +193,8 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
   },
   {
     topic: 'Maintenance mode of a node without services',
-    consul: 'The health endpoints list its check.',
-    rollcall: 'Only `agent/checks` does.',
+    consul: 'The health endpoints list the maintenance check.',
+    rollcall: 'Only `agent/checks` lists it.',
     example: [put('/v1/agent/maintenance?enable=true'), get('/v1/health/state/any')],
     covers: isOfEmptyNode,
   },
@@ -208,7 +208,8 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
   {
     topic: '`Output` of a check',
     consul: 'The agent shows that of the last heartbeat, and the catalog follows within minutes.',
-    rollcall: 'It is that of the first heartbeat with the current status.',
+    rollcall:
+      'It changes only when the status changes, so later heartbeats with the same status do not update it.',
     example: [
       register(TTL_CHECK),
       put('/v1/agent/check/pass/service:a?note=1'),
@@ -219,7 +220,8 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
   },
   {
     topic: '`ServiceName` and `ServiceTags` of a check',
-    consul: 'They can stay as they were when the service registers again with others.',
+    consul:
+      'They can keep their old values after the service has registered again with a new name or new tags.',
     rollcall: "They are always the service's.",
     example: [register(TTL_CHECK), register({ Tags: ['v1'] }), get('/v1/agent/checks')],
     covers: isOutdatedCopy,
@@ -251,7 +253,8 @@ export const CATALOG_DIFFERENCES: readonly Difference[] = [
   {
     topic: 'Defaults of `catalog/register`',
     consul: 'The node has no `ID` and no `TaggedAddresses`, and a check has no `Type`.',
-    rollcall: 'They are derived from the name and the address, and the type is `custom`.',
+    rollcall:
+      'Rollcall derives `ID` from the name of the node, and `TaggedAddresses` from its address. The type of a check is `custom`.',
     example: [registerExternal(), GET_HEALTH],
     covers: isExternalNodeDefault,
   },

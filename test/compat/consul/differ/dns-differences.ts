@@ -82,7 +82,8 @@ export const DNS_DIFFERENCES: readonly DnsDifference[] = [
   {
     topic: 'NS queries',
     consul: 'Every name has the NS records of the zone.',
-    rollcall: 'Only `consul` has them, because they would delegate any other name.',
+    rollcall:
+      'Only the name `consul` has them, because resolvers would take NS records of any other name for a delegation.',
     apply: (_, { name, type }, ask) =>
       type === 'NS' && name !== 'consul' ? ask({ type: 'MX' }) : undefined,
   },
@@ -131,7 +132,7 @@ export const DNS_DIFFERENCES: readonly DnsDifference[] = [
     topic: 'A node with a host name',
     consul: 'It has a CNAME record for A, AAAA and ANY.',
     rollcall:
-      'It has that for every type, if one of its services has the name as its address. Otherwise it has no record, because the HTTP API does not reveal the name either.',
+      'It has a CNAME record for every query type if one of its services has that host name as its address. Otherwise it has no record, because the HTTP API does not reveal the host name either.',
     apply: (_, { name, type }, ask) => {
       if (type === 'SOA') return undefined;
       if (name === 'n3.node.consul') return ask({ type: 'A' });
@@ -245,7 +246,7 @@ export const DNS_DIFFERENCES: readonly DnsDifference[] = [
     topic: 'TTL',
     consul: 'It is 0 by default.',
     rollcall:
-      'It is one second by default, so that a caching resolver absorbs bursts, unless the response ends with a CNAME record.',
+      'It is one second by default, so that a caching resolver absorbs bursts. A response that ends with a CNAME record has the TTL 0.',
     apply: (response) =>
       mapRecords(response, (it) => ({
         ...it,

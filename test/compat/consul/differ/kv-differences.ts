@@ -160,7 +160,7 @@ export const KV_DIFFERENCES: readonly Difference[] = [
     topic: 'Index when nothing is found',
     consul: 'It is usually that of the last write to any key.',
     rollcall:
-      'It is that of the last key created or deleted in the nearest directory. Other keys do not end a blocking query.',
+      'It is the index at which a key was last created or deleted in the nearest existing directory. A change of another key does not end a blocking query.',
     example: [put('a'), put('a', 'x'), get('b')],
     covers: (mismatch) => mismatch.field === INDEX_HEADER && isEmpty(mismatch),
   },
@@ -168,7 +168,7 @@ export const KV_DIFFERENCES: readonly Difference[] = [
     topic: 'Index of a prefix',
     consul: 'It is that of the last write or delete with the prefix.',
     rollcall:
-      'It also rises when a key is created or deleted next to a prefix without a final slash. That does not end a blocking query.',
+      'For a prefix without a final slash, such as `a/b`, it also rises when any key directly in `a/` is created or deleted. That does not end a blocking query.',
     example: [put('a'), put('b'), get('a?recurse')],
     covers: (mismatch) =>
       isListingIndex(mismatch) && isLater(mismatch) && /[^/]$/.test(parseKey(mismatch.request)),

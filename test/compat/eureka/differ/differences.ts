@@ -173,12 +173,13 @@ export const DIFFERENCES: readonly Difference[] = [
     topic: 'Weight 0',
     eureka: 'The metadata key `weight` has no effect.',
     rollcall:
-      'The instance is `OUT_OF_SERVICE` while another has a nonzero weight. So are instances on the side of a [traffic split](../guides/traffic-splitting.md) that receives no traffic, which lists omit.',
+      'The instance is `OUT_OF_SERVICE` while another has a nonzero weight. Instances of a version that a [traffic split](../guides/traffic-splitting.md) gives no traffic have that status too, and lists omit them.',
   },
   {
     topic: 'Registering as `OUT_OF_SERVICE`',
     eureka: 'A new registration cannot change the status between `UP` and `OUT_OF_SERVICE`.',
-    rollcall: 'It can, unless the instance has a [status override](#status-overrides).',
+    rollcall:
+      'A new registration sets the status, unless the instance has a [status override](#status-overrides).',
     example: {
       requests: [register(), register({ status: 'OUT_OF_SERVICE' }), READ],
       field: 'status',
@@ -240,7 +241,7 @@ export const DIFFERENCES: readonly Difference[] = [
     topic: 'Delta fetches',
     eureka: 'A delta has the changes of the last 3 min, as `ADDED`, `MODIFIED` or `DELETED`.',
     rollcall:
-      'Up to 1,000 instances, it has all of them as `ADDED`, so a client that missed an update is corrected immediately. A larger catalog has the changes of the last 3 min, or everything if the member started within that time or the changes exceed their [memory budget](../reference/memory.md). As with Eureka, a client that reached no member for longer keeps outdated instances if the number in each status is unchanged. Within that budget, instances that left in the last 3 min, and since the member started, are `DELETED`.',
+      'A [delta](#deltas) often has all instances as `ADDED`, and always does in a catalog of up to 1,000.',
     covers: ({ field, eureka, rollcall }) =>
       field === 'actionType' && eureka === 'MODIFIED' && rollcall === 'ADDED',
   },
