@@ -21,9 +21,8 @@ const (
 	penaltyTime        = time.Minute
 )
 
-// A shared penalty counts the same. It needs enough other instances to take the calls, and is
-// sometimes ignored, so that its server can succeed again.
-const sharedPenaltyInstancesMin, sharedPenaltyIgnoredOneIn = 3, 100
+// A shared penalty counts the same. It needs enough other instances to take the calls.
+const sharedPenaltyInstancesMin = 3
 
 const oldSide, newSide = 0, 1
 
@@ -150,8 +149,7 @@ func (b *balancer) pick(side int, isUsable func(*endpoint) bool) *endpoint {
 		return nil
 	}
 	var penalized map[string]bool
-	if len(b.penalized) > 0 && !b.isStale && rand.N(sharedPenaltyIgnoredOneIn) > 0 &&
-		set.hasAtLeast(sharedPenaltyInstancesMin, isUsable) {
+	if len(b.penalized) > 0 && !b.isStale && set.hasAtLeast(sharedPenaltyInstancesMin, isUsable) {
 		penalized = b.penalized
 	}
 	load := first.takeLoad(penalized)

@@ -51,7 +51,7 @@ func TestASharedPenaltyNeedsACurrentListOfThreeInstances(t *testing.T) {
 	}
 	ids := []string{"a", "b", "c"}
 	counts := []int{countPicks(ids, false), countPicks(ids, true), countPicks(ids[:2], false)}
-	if counts[0] < 30 || counts[0] > 200 || slices.Min(counts[1:]) < 9_000 {
-		t.Errorf("the picks are %v, want about 100, 10000 and 15000", counts)
+	if counts[0] > 0 || slices.Min(counts[1:]) < 9_000 {
+		t.Errorf("the picks are %v, want 0, and about 10000 and 15000", counts)
 	}
 }

@@ -148,10 +148,10 @@ def test_an_instance_with_a_hanging_call_gets_no_other():
     assert hanging.instance.id not in count_picks(balancer, 100)
 
 
-def test_a_shared_penalty_needs_three_instances_and_is_sometimes_ignored():
+def test_a_shared_penalty_needs_three_instances():
     balancer = create_balancer(a=100, b=100, c=100)
     balancer.penalized = {"a"}
-    assert 20 < count_picks(balancer, 20_000)["a"] < 150
+    assert "a" not in count_picks(balancer, 1000)
     balancer.set("c", None)
     assert count_picks(balancer, 1000)["a"] > 400
 

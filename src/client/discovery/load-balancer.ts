@@ -144,7 +144,7 @@ export class LoadBalancer {
     this.#config = config;
     const { time, random, penalties: source } = deps;
     this.#sharedPenalties =
-      source && new SharedPenalties({ time, random, source, threshold: this.#abortThreshold });
+      source && new SharedPenalties({ time, source, threshold: this.#abortThreshold });
     this.#health = new HealthTracker(config, random, (change) => this.#emitHealthEvent(change));
     this.#budget = new RetryBudget(config.retry ?? NO_RETRY);
     this.#timer = new DeadlineTimer(time, () => this.#onTimer());
@@ -531,7 +531,7 @@ export class LoadBalancer {
   #createPolicy(): Policy {
     const { random, time } = this.#deps;
     const { policy, boundedLoad } = this.#config;
-    const hasSharedPenalty = this.#sharedPenalties?.applies;
+    const hasSharedPenalty = this.#sharedPenalties?.has;
     return createPolicy(policy, {
       random,
       nowMs: () => time.nowMs(),

@@ -2,8 +2,8 @@
  * A caller's part in the shared penalties of one service (`model/shared-penalty.ts`). It applies
  * them, and reports an instance that has calls in flight and has responded to none for unusually long.
  */
-import type { Random, Time } from '../../common/lib/environment.js';
-import { OVERDUE_MS_MIN, PENALTY_IGNORED_ONE_IN } from '../../common/model/shared-penalty.js';
+import type { Time } from '../../common/lib/environment.js';
+import { OVERDUE_MS_MIN } from '../../common/model/shared-penalty.js';
 import { DeadlineTimer } from '../core/timers.js';
 import type { AbortThreshold } from '../health/abort-threshold.js';
 
@@ -15,7 +15,6 @@ export interface PenaltySource {
 
 interface SharedPenaltiesDeps {
   readonly time: Time;
-  readonly random: Random;
   readonly source: PenaltySource;
   readonly threshold: Pick<AbortThreshold, 'overdueMs'>;
 }
@@ -31,9 +30,7 @@ export class SharedPenalties {
     this.#timer = new DeadlineTimer(deps.time, (wasPaused) => this.#onTimer(wasPaused));
   }
 
-  /** Returns whether the instance has a penalty in one comparison. */
-  readonly applies = (id: string): boolean =>
-    this.#deps.source.isPenalized(id) && this.#deps.random.below(PENALTY_IGNORED_ONE_IN) > 0;
+  readonly has = (id: string): boolean => this.#deps.source.isPenalized(id);
 
   onCallStarted(id: string, nowMs: number): void {
     if (this.#waits.has(id)) return;

@@ -6,16 +6,21 @@
  *
  * Only routes with recent successes count, so a first long poll or a poison path is no failure. Health
  * checks succeed on a server that fails every call. A failure therefore outlasts the success of a
- * known route that is used less than half as much as those of the waiting requests, until such
- * successes are twice as many as those requests.
+ * known *minor* route, which is used less than half as much as those of the waiting requests.
+ *
+ * A server that callers avoid could not show that it has recovered, and the others may lack the
+ * capacity to replace it for long. Like a circuit breaker, it therefore becomes half-open at
+ * growing intervals, until one trial request has arrived.
  */
 import type { Time } from '../../common/lib/environment.js';
 import {
   FAILING_REQUESTS_MIN,
+  type FailureSignal,
   OVERDUE_FACTOR,
   OVERDUE_MS_MIN,
   PENALTY_INTERVAL_MS,
   SUCCESS_SAMPLES,
+  TRIAL_INTERVAL_MS_MAX,
 } from '../../common/model/shared-penalty.js';
 import { FAILURE_PENALTY_MS_MAX } from '../balancers/limits.js';
 import { DeadlineTimer } from '../core/timers.js';
@@ -26,20 +31,25 @@ interface Wait {
   requests: number;
   /** The number of those that have closed. */
   failures: number;
-  /** The successes that have not ended the failure. */
-  minorSuccesses: number;
   /** The sum of the recent successes of their routes. */
   routeUse: number;
   /** The arrival of the request from which the wait is timed. */
   sinceMs: number;
   /** Checks the last of them, which may be a stream that has succeeded long before it closes. */
   checkLatest?: () => void;
-  failingSinceMs?: number;
+  failure?: Failure;
+}
+
+interface Failure {
+  readonly sinceMs: number;
+  readonly state: 'failing' | 'half-open';
+  /** The end of that state. */
+  readonly untilMs: number;
 }
 
 export class RequestMonitor {
   readonly #time: Time;
-  readonly #report: (kind: 'failing' | 'recovered') => void;
+  readonly #report: (signal: FailureSignal) => void;
   readonly #timer: DeadlineTimer;
   readonly #usualWaits = new AbortThreshold();
   readonly #routes = new RecentRoutes();
@@ -48,8 +58,8 @@ export class RequestMonitor {
   #usualFailures = 0;
   #isClosed = false;
 
-  /** `failing` is reported once per interval for as long as it holds. */
-  constructor(time: Time, report: (kind: 'failing' | 'recovered') => void) {
+  /** The state of a failure is reported once per interval. */
+  constructor(time: Time, report: (signal: FailureSignal) => void) {
     this.#time = time;
     this.#report = report;
     this.#timer = new DeadlineTimer(time, (wasPaused) => this.#onTimer(wasPaused));
@@ -71,6 +81,8 @@ export class RequestMonitor {
       if (unknownSinceMs !== undefined && wait === this.#wait) this.#learnRoute(unknownSinceMs);
       this.#onSuccess(route, wait === this.#wait ? weight : 0);
     };
+    if (wait.failure?.state === 'half-open' && !this.#isMinor(route))
+      this.#fail(wait.failure.sinceMs);
     wait.requests += weight;
     wait.routeUse += use;
     wait.checkLatest = check;
@@ -93,12 +105,16 @@ export class RequestMonitor {
     return FAILING_REQUESTS_MIN + Math.floor(OVERDUE_FACTOR * this.#usualFailures);
   }
 
+  #isMinor(route: string): boolean {
+    const { requests, routeUse } = this.#wait;
+    return OVERDUE_FACTOR * this.#routes.getUse(route) * requests < routeUse;
+  }
+
   /** `ownRequests` is 1 if the request was one of the current wait, and otherwise 0. */
   #onSuccess(route: string, ownRequests: number): void {
-    const { requests, routeUse, failingSinceMs } = this.#wait;
-    const isMinor = OVERDUE_FACTOR * this.#routes.getUse(route) * requests < routeUse;
-    const mayBeCheck = isMinor && failingSinceMs !== undefined && this.#routes.has(route);
-    if (mayBeCheck && ++this.#wait.minorSuccesses <= OVERDUE_FACTOR * requests) return;
+    const { requests, failure } = this.#wait;
+    const isMinor = this.#isMinor(route);
+    if (isMinor && failure !== undefined && this.#routes.has(route)) return;
     if (!isMinor) this.#learn(requests + ownRequests >= this.#requestsMin);
     this.#routes.add(route);
     this.#endWait();
@@ -112,39 +128,56 @@ export class RequestMonitor {
 
   /** The length of an outage is not learned, because it would hide the next one. */
   #learn(wasTimed: boolean): void {
-    const { failures, sinceMs, failingSinceMs } = this.#wait;
+    const { failures, sinceMs, failure } = this.#wait;
     const nowMs = this.#time.nowMs();
-    const wasOutage = failingSinceMs !== undefined && failures > 0;
+    const wasOutage = failure !== undefined && failures > 0;
     this.#usualWaits.addResponse(wasTimed && !wasOutage ? nowMs - sinceMs : 0, nowMs);
     const run = Math.min(failures, this.#requestsMin);
     this.#usualFailures = Math.max(run, this.#usualFailures * (1 - 1 / SUCCESS_SAMPLES));
   }
 
   #endWait(): void {
-    if (this.#wait.failingSinceMs !== undefined) this.#report('recovered');
+    if (this.#wait.failure !== undefined) this.#report('recovered');
     this.#wait = createWait();
   }
 
   #onTimer(wasPaused: boolean): void {
     const nowMs = this.#time.nowMs();
     if (this.#wait.requests >= this.#requestsMin) this.#wait.checkLatest?.();
-    const wait = this.#wait;
-    if (wait.failingSinceMs === undefined) {
-      if (wait.requests < this.#requestsMin) return;
-      // After a pause of this process, the handlers' input may be waiting in its sockets.
-      const dueMs = wait.sinceMs + this.#usualWaits.overdueMs;
-      if (wasPaused || nowMs < dueMs) return this.#timer.fireBy(dueMs);
-      wait.failingSinceMs = nowMs;
-    }
-    // A server that gets no more requests could not show that it has recovered.
-    if (nowMs >= wait.failingSinceMs + FAILURE_PENALTY_MS_MAX) return this.#endWait();
-    this.#report('failing');
-    this.#timer.fireBy(nowMs + PENALTY_INTERVAL_MS);
+    const { requests, sinceMs, failure } = this.#wait;
+    if (failure !== undefined) return this.#renew(failure, nowMs);
+    if (requests < this.#requestsMin) return;
+    // After a pause of this process, the handlers' input may be waiting in its sockets.
+    const dueMs = sinceMs + this.#usualWaits.overdueMs;
+    if (wasPaused || nowMs < dueMs) this.#timer.fireBy(dueMs);
+    else this.#fail(nowMs);
+  }
+
+  /** Makes callers avoid this server for twice as long as it has been failing. */
+  #fail(sinceMs: number): void {
+    const nowMs = this.#time.nowMs();
+    const forMs = Math.max(PENALTY_INTERVAL_MS, OVERDUE_FACTOR * (nowMs - sinceMs));
+    const untilMs = nowMs + Math.min(forMs, TRIAL_INTERVAL_MS_MAX);
+    this.#setFailure({ sinceMs, state: 'failing', untilMs });
+  }
+
+  #renew(failure: Failure, nowMs: number): void {
+    if (nowMs < failure.untilMs) return this.#setFailure(failure);
+    // No trial request has come, so the failing routes are no longer in use.
+    if (failure.state === 'half-open') return this.#endWait();
+    this.#setFailure({ ...failure, state: 'half-open', untilMs: nowMs + FAILURE_PENALTY_MS_MAX });
+  }
+
+  #setFailure(failure: Failure): void {
+    this.#wait.failure = failure;
+    this.#report(failure.state);
+    this.#timer.stop();
+    this.#timer.fireBy(Math.min(failure.untilMs, this.#time.nowMs() + PENALTY_INTERVAL_MS));
   }
 }
 
 function createWait(): Wait {
-  return { requests: 0, failures: 0, minorSuccesses: 0, routeUse: 0, sinceMs: 0 };
+  return { requests: 0, failures: 0, routeUse: 0, sinceMs: 0 };
 }
 
 /** Returns the part of a URL before its query and its first digit, which usually belongs to an ID. */

@@ -43,7 +43,7 @@ import type {
   RaftMessage,
 } from '../model/raft-messages.js';
 import { LAG_SCOPES, type Lag } from '../model/reader-lag.js';
-import { PENALTY_CAUSES } from '../model/shared-penalty.js';
+import { PENALTY_STATES } from '../model/shared-penalty.js';
 import { ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, type Field, FLAG, oneOf, text } from './command-field-codecs.js';
 import { encodeLogBatch, readLogBatch, readOffsets, SNAPSHOT, writeLengths } from './log-batch.js';
@@ -435,7 +435,7 @@ const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
     ),
   },
   overdueCall: { service: TEXT, id: TEXT },
-  penalty: { service: TEXT, id: TEXT, cause: oneOf('none', ...PENALTY_CAUSES) },
+  penalty: { service: TEXT, id: TEXT, state: oneOf(...PENALTY_STATES) },
 });
 
 /** The length prefix has a fixed size, so that it can be filled in without moving the message. */

@@ -285,7 +285,8 @@ export interface InstanceSignal {
    * Only the stream of the instance's session can send:
    * - responsive: the response to a `ping`.
    * - failing: its requests have stopped succeeding. It expires unless it is repeated every second.
-   * - recovered: the end of `failing`.
+   * - half-open: it is still failing, but callers may send a trial request. It is repeated too.
+   * - recovered: the end of both.
    */
   readonly kind: string;
 }

@@ -11,7 +11,7 @@ import type { MembershipRequest, MembershipResponse } from './membership.js';
 import type { EntryBatch } from './raft-log.js';
 import type { RaftMessage } from './raft-messages.js';
 import type { SharedLags } from './reader-lag.js';
-import type { PenaltyCause } from './shared-penalty.js';
+import type { PenaltyState } from './shared-penalty.js';
 
 /**
  * A member's Raft progress as a peer remembers it. The member's disk must contain at least this
@@ -350,7 +350,7 @@ export interface OverdueCall {
 /** The member of an instance's session raises, renews or ends its shared penalty. */
 export interface PenaltyUpdate extends Omit<OverdueCall, 'type'> {
   readonly type: 'penalty';
-  readonly cause: PenaltyCause | 'none';
+  readonly state: PenaltyState;
 }
 
 /** The leader requests the call results that a member has for the split of a service. */

@@ -15,8 +15,8 @@ export const OVERDUE_FACTOR = 2;
 export const FAILING_REQUESTS_MIN = 3;
 /** The number of successes from which a server learns the use of its routes, and its errors. */
 export const SUCCESS_SAMPLES = 100;
-/** One in this many comparisons ignores the penalty, so that the server can succeed again. */
-export const PENALTY_IGNORED_ONE_IN = 100;
+/** The longest time until a failing server admits a trial request, which shows if it has recovered. */
+export const TRIAL_INTERVAL_MS_MAX = 15_000;
 /** A penalty applies only among this many instances. One server may lack the capacity for two. */
 export const PENALTY_INSTANCES_MIN = 3;
 /** The interval of renewals, and of the rate limits for signals, pings and new penalties. */
@@ -28,8 +28,14 @@ export const PENALTY_CAUSES = ['failing', 'unresponsive'] as const;
 /** `failing`: its requests have stopped succeeding. `unresponsive`: it does not respond to a ping. */
 export type PenaltyCause = (typeof PENALTY_CAUSES)[number];
 
+export const PENALTY_STATES = ['none', ...PENALTY_CAUSES, 'half-open'] as const;
+/** `half-open`: the server is failing, but callers do not avoid it until it has had a trial request. */
+export type PenaltyState = (typeof PENALTY_STATES)[number];
+
+/** What a server says about its requests. */
+export type FailureSignal = 'failing' | 'half-open' | 'recovered';
 /** `overdue` comes from a caller, and the others from the session that owns the instance. */
-export type SignalKind = 'overdue' | 'responsive' | 'failing' | 'recovered';
+export type SignalKind = 'overdue' | 'responsive' | FailureSignal;
 
 /** A client's statement about an instance. A member ignores one of an unknown kind. */
 export interface InstanceSignal {

@@ -82,12 +82,18 @@ test('a failing server is shown and raises the alert, but changes no instance', 
   await setBehavior(server, 'errors');
   const observe = async () => {
     await expect.poll(() => getPenalty(client, id), POLL).toBe('failing');
+    // The penalty is lifted briefly for each trial request.
     for (const name of ['web', `web/${id}`])
-      expect((await cli.run('why', name)).out).toMatch(/avoid it, because its requests/);
+      await expect
+        .poll(async () => (await cli.run('why', name)).out, POLL)
+        .toMatch(/avoid it, because its requests/);
     await expect
       .poll(async () => (await client.services())[0], POLL)
       .toSatisfy(({ reason, failedShare }) => reason === 'calls_failing' && failedShare < 0.05);
     await setBehavior(server, 'healthy');
+    await expect
+      .poll(async () => (await client.services())[0]!.reason, POLL)
+      .not.toBe('calls_failing');
     await expect.poll(() => getPenalty(client, id), POLL).toBeUndefined();
   };
   await callDuring(views, observe());
@@ -136,43 +142,52 @@ test.each(['the SDK', 'the agent', 'rollcall register'])(
   },
 );
 
-test(
-  'a shared outage, poison, long polls, lies and frozen members fail no call',
-  TEST,
-  async () => {
-    const { cluster, servers, views } = await setUp(3, ['7', '7', '7', '7', '7']);
-    const [odd, ...callers] = views as [Discovery, ...Discovery[]];
-    const lie = async () => {
-      for (let i = 0; i < 5; i++) odd.acquire().report('ok', 1);
-      for (let i = 0; i < 15; i++) {
-        using _call = odd.acquire({ prefer: 's0' });
-        await sleep(300);
-      }
-    };
-    const freezeMembers = async () => {
-      for (const { name } of cluster.members) {
-        cluster.signal(name, 'SIGSTOP');
-        await sleep(1_500);
-        cluster.signal(name, 'SIGCONT');
-      }
-    };
-    const expectNoHarm = async (name: string, work: Promise<unknown>) => {
-      const results = await callDuring(callers, work);
-      const counts = Object.entries(Object.groupBy(results, (it) => it)).sort();
-      recordMeasurement(name, counts.map(([id, calls]) => `${id} ${calls!.length}`).join(', '));
-      expect(new Set(results), name).toEqual(new Set(['s0', 's1', 's2', 's3', 's4']));
-    };
-    await expectNoHarm('no fault', sleep(3_000));
-    await expectNoHarm('lying caller', lie());
-    await expectNoHarm('frozen members', Promise.all([lie(), freezeMembers()]));
-    await expectNoHarm('poison', callDuring([odd], sleep(4_000), { path: '/poison' }));
-    await expectNoHarm('long polls', callDuring([odd], sleep(4_000), { path: '/poll' }));
-    for (const server of servers) await setBehavior(server, 'errors');
-    await callDuring(callers, sleep(3_000));
-    for (const server of servers) await setBehavior(server, 'healthy');
-    await expectNoHarm('after a shared outage', sleep(4_000));
-  },
-);
+test('a shared outage, poison, long polls, lies and slow members fail no call', TEST, async () => {
+  const { cluster, servers, client, views } = await setUp(3, ['7', '7', '7', '7', '7']);
+  const [odd, ...callers] = views as [Discovery, ...Discovery[]];
+  const lie = async () => {
+    for (let i = 0; i < 5; i++) odd.acquire().report('ok', 1);
+    for (let i = 0; i < 15; i++) {
+      using _call = odd.acquire({ prefer: 's0' });
+      await sleep(300);
+    }
+  };
+  const freezeMembers = async () => {
+    for (const { name } of cluster.members) {
+      cluster.signal(name, 'SIGSTOP');
+      await sleep(1_500);
+      cluster.signal(name, 'SIGCONT');
+    }
+  };
+  // Each member gets a tenth of the time, as under a CPU limit, and more writes than it can take.
+  const overloadMembers = async () => {
+    const writes = Array.from({ length: 5_000 }, (_, i) => client.put(`/load/${i}`, 'x'));
+    const written = Promise.allSettled(writes);
+    for (let i = 0; i < 15; i++) {
+      for (const { name } of cluster.members) cluster.signal(name, 'SIGSTOP');
+      await sleep(270);
+      for (const { name } of cluster.members) cluster.signal(name, 'SIGCONT');
+      await sleep(30);
+    }
+    await written;
+  };
+  const expectNoHarm = async (name: string, work: Promise<unknown>) => {
+    const results = await callDuring(callers, work);
+    const counts = Object.entries(Object.groupBy(results, (it) => it)).sort();
+    recordMeasurement(name, counts.map(([id, calls]) => `${id} ${calls!.length}`).join(', '));
+    expect(new Set(results), name).toEqual(new Set(['s0', 's1', 's2', 's3', 's4']));
+  };
+  await expectNoHarm('no fault', sleep(3_000));
+  await expectNoHarm('lying caller', lie());
+  await expectNoHarm('frozen members', Promise.all([lie(), freezeMembers()]));
+  await expectNoHarm('overloaded members', Promise.all([lie(), overloadMembers()]));
+  await expectNoHarm('poison', callDuring([odd], sleep(4_000), { path: '/poison' }));
+  await expectNoHarm('long polls', callDuring([odd], sleep(4_000), { path: '/poll' }));
+  for (const server of servers) await setBehavior(server, 'errors');
+  await callDuring(callers, sleep(3_000));
+  for (const server of servers) await setBehavior(server, 'healthy');
+  await expectNoHarm('after a shared outage', sleep(4_000));
+});
 
 test.each(['errors', 'stuck', 'frozen'])(
   'a canary is rolled back if one of its three servers is faulty: %s',

@@ -85,11 +85,17 @@ test.each(Object.keys(SERVERS))('callers avoid a server of %s while it fails', a
   const { instances } = discovery;
   for (let i = 0; i < 6; i++) await call();
   isFailing = true;
-  for (let i = 0; i < 3; i++) await call();
-  await expect.poll(() => isAvoided(discovery)).toBe(true);
-  expect(await client.admin.explain(service, { id: 'bad' })).toMatchObject([
-    { penalty: 'failing', explanation: expect.stringMatching(/avoid it.*stopped succeeding/) },
-  ]);
+  // The calls go on, because the penalty is lifted from time to time until the next one arrives.
+  const observe = async () => {
+    await call();
+    return [isAvoided(discovery), ...(await client.admin.explain(service, { id: 'bad' }))];
+  };
+  await expect
+    .poll(observe)
+    .toMatchObject([
+      true,
+      { penalty: 'failing', explanation: expect.stringMatching(/avoid it.*stopped succeeding/) },
+    ]);
   isFailing = false;
   await call();
   await expect

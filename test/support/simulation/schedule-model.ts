@@ -88,7 +88,7 @@ function createSharedPenalties(time: SynchronousTime, servers: number) {
     (i) =>
       new RequestMonitor(time, (kind) =>
         time.after(SIGNAL_MS, () => {
-          penalties.update(String(i), kind === 'failing' ? kind : 'none', time.nowMs());
+          penalties.update(String(i), kind === 'recovered' ? 'none' : kind, time.nowMs());
           penalties.select(time.nowMs(), servers, () => false);
         }),
       ),

@@ -28,10 +28,10 @@ test.each(['error', 'stuck'] as const)('%s: it fails 250 ms after the third requ
   repeat(2, () => call('/', outcome, 10_000));
   call('/', outcome, 249);
   expect(reports).toEqual([]);
-  time.advance(2_001);
-  expect(reports).toEqual(['failing', 'failing', 'failing']);
+  time.advance(2);
+  expect(reports).toEqual(['failing']);
   call('/', 'ok', 10_000);
-  expect(reports.slice(3)).toEqual(['recovered']);
+  expect(reports).toEqual(['failing', 'recovered']);
 });
 
 test.each([
@@ -45,7 +45,7 @@ test.each([
     call(getPath(i), 'error');
     if (i % 8 === 1) call('/v1/check', 'ok', 0);
   });
-  expect(new Set(reports)).toEqual(new Set(['failing']));
+  expect(new Set(reports)).toEqual(new Set(['failing', 'half-open']));
   call(getPath(1), 'ok');
   expect(reports.at(-1)).toBe('recovered');
 });
@@ -75,14 +75,32 @@ test('the success of a new route ends a failure', () => {
   expect(reports).toEqual(['failing', 'recovered']);
 });
 
-test('a minor route ends a failure with twice as many successes', () => {
+test('if only a minor route is still used, callers avoid the server for a second', () => {
   const { reports, call, repeat } = setUp((i) => (i === 0 ? '/items' : '/import'));
   repeat(4, () => call('/import', 'error'));
-  repeat(8, () => call('/items', 'ok'));
-  expect(reports.at(-1)).toBe('failing');
-  call('/items', 'ok');
-  expect(reports.at(-1)).toBe('recovered');
+  repeat(70, () => call('/items', 'ok', 1_000));
+  expect(reports).toEqual(['failing', ...new Array(60).fill('half-open'), 'recovered']);
 });
+
+test.each(['error', 'stuck'] as const)(
+  '%s: trial requests come at growing intervals',
+  (outcome) => {
+    const { time, reports, call, repeat } = setUp();
+    repeat(4, () => call('/', outcome));
+    const trials: number[] = [];
+    for (let second = 1; second <= 60; second++) {
+      time.advance(1_000);
+      if (reports.at(-1) !== 'half-open') continue;
+      trials.push(second);
+      call('/', outcome, 0);
+      expect(reports.at(-1)).toBe('failing');
+    }
+    expect(trials).toEqual([1, 3, 9, 24, 39, 54]);
+    time.advance(15_000);
+    call('/', 'ok', 0);
+    expect(reports.at(-1)).toBe('recovered');
+  },
+);
 
 test('a few errors of the main route are no failure while another route succeeds', () => {
   const { reports, call, repeat } = setUp((i) => (i === 0 ? '/items' : '/import'));
@@ -133,11 +151,11 @@ test('a stream succeeds with its headers', () => {
   expect(reports).toEqual([]);
 });
 
-test('a failure ends after a minute, so that an idle server is tried again', () => {
+test('a failure ends if no trial request comes for a minute', () => {
   const { time, reports, call, repeat } = setUp();
   repeat(3, () => call('/', 'error'));
   time.advance(3_600_000);
-  expect(reports).toEqual([...new Array(60).fill('failing'), 'recovered']);
+  expect(reports).toEqual(['failing', ...new Array(60).fill('half-open'), 'recovered']);
 });
 
 test('a closed monitor reports nothing more', () => {

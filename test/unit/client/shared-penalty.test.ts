@@ -38,10 +38,10 @@ function setUp(ids = ['a', 'b', 'c'], options: DiscoverOptions = {}) {
 }
 
 describe.each(['p2c', 'p2c-ewma'] as const)('%s', (policy) => {
-  test('a penalized instance gets a few picks, so that it can succeed again', () => {
+  test('a penalized instance gets no picks while the others are idle', () => {
     const { penalized, countPicks } = setUp(undefined, { policy });
     penalized.add('a');
-    expect(countPicks('a')).toSatisfy((count) => count > 0 && count < 60);
+    expect(countPicks('a')).toBe(0);
     penalized.clear();
     expect(countPicks('a')).toBeGreaterThan(800);
   });

@@ -11,12 +11,13 @@ import { SHARED_PENALTY_VERSION } from '../../../common/model/cluster-version.js
 import type { MemberId, SessionId } from '../../../common/model/id-types.js';
 import { qualifyName, toClientName } from '../../../common/model/namespace.js';
 import { validateName } from '../../../common/model/path.js';
-import type { OverdueCall, PenaltyUpdate } from '../../../common/model/peer-messages.js';
+import type { OverdueCall } from '../../../common/model/peer-messages.js';
 import {
   type InstanceSignal,
   OVERDUE_MS_MIN,
   PENALTY_BURST,
   PENALTY_INTERVAL_MS,
+  type PenaltyState,
 } from '../../../common/model/shared-penalty.js';
 import type { State } from '../../state/state-machine.js';
 import type { ClientConnection } from '../clients/connection.js';
@@ -35,6 +36,8 @@ export interface PenaltySignalsDeps extends Pick<PenaltyTableDeps, 'authorizer'>
   readonly penalties: Pick<PenaltyTable, 'has'>;
 }
 
+const FAILURES = ['failing', 'half-open'] as const;
+
 /** An instance, with the namespace-qualified name of its service. */
 type InstanceName = Omit<OverdueCall, 'type'>;
 
@@ -43,11 +46,13 @@ interface Server extends InstanceName {
   readonly connection: ClientConnection;
   readonly session: SessionId;
   readonly incarnation: number;
+  /** The server's last report of a failure, which holds until `failingUntilMs`. */
+  failure: (typeof FAILURES)[number];
   failingUntilMs: number;
   pingedAtMs: number;
   /** How long this member has waited for the response to a ping. Undefined once it has come. */
   waitedMs: number | undefined;
-  announced: PenaltyUpdate['cause'];
+  announced: PenaltyState;
   announcedAtMs: number;
 }
 
@@ -81,9 +86,13 @@ export class PenaltySignals {
     if (this.#findConnection(name) !== connection) return;
     const known = this.#checkServer(name);
     const nowMs = clock.nowMs();
+    const failure = FAILURES.find((it) => it === kind);
+    // A renewal is not rate-limited, and neither is a step that returns traffic to the server.
     const isFailing = known !== undefined && nowMs < known.failingUntilMs;
-    if (kind === 'failing' && (isFailing || this.#tryAdmit(connection))) {
+    const isFree = isFailing && (failure === known.failure || failure === 'half-open');
+    if (failure !== undefined && (isFree || this.#tryAdmit(connection))) {
       const server = known ?? this.#addServer(name, connection);
+      server.failure = failure;
       server.failingUntilMs = nowMs + PENALTY_BURST * PENALTY_INTERVAL_MS;
       return this.#announce(server, nowMs);
     }
@@ -148,14 +157,14 @@ export class PenaltySignals {
 
   /** Sends the server's penalty to all members, if it has changed or is due for renewal. */
   #announce(server: Server, nowMs: number): void {
-    const cause = getCause(server, nowMs);
-    const isDue = cause !== 'none' && nowMs >= server.announcedAtMs + PENALTY_INTERVAL_MS;
-    if (cause === server.announced && !isDue) return;
-    server.announced = cause;
+    const state = getPenaltyState(server, nowMs);
+    const isDue = state !== 'none' && nowMs >= server.announcedAtMs + PENALTY_INTERVAL_MS;
+    if (state === server.announced && !isDue) return;
+    server.announced = state;
     server.announcedAtMs = nowMs;
     const { service, id } = server;
     for (const member of this.#members)
-      this.#deps.outgoing.send(member, { type: 'penalty', service, id, cause });
+      this.#deps.outgoing.send(member, { type: 'penalty', service, id, state });
   }
 
   /** Returns the connection of the instance's session, if this member has it. */
@@ -195,6 +204,7 @@ export class PenaltySignals {
       connection,
       session: connection.binding.session,
       incarnation: this.#deps.state.tree.stat(path)!.incarnation,
+      failure: 'failing',
       failingUntilMs: 0,
       pingedAtMs: Number.NEGATIVE_INFINITY,
       waitedMs: undefined,
@@ -213,7 +223,8 @@ export class PenaltySignals {
   }
 }
 
-function getCause({ failingUntilMs, waitedMs = 0 }: Server, nowMs: number): PenaltyUpdate['cause'] {
+function getPenaltyState(server: Server, nowMs: number): PenaltyState {
+  const { failure, failingUntilMs, waitedMs = 0 } = server;
   if (waitedMs >= OVERDUE_MS_MIN) return 'unresponsive';
-  return nowMs < failingUntilMs ? 'failing' : 'none';
+  return nowMs < failingUntilMs ? failure : 'none';
 }

@@ -65,20 +65,19 @@ export class PenaltyTable {
 
   /** Counts the instances that callers avoid because their requests fail. */
   countFailing(service: string): number {
-    const ids = this.#rows.get(service)?.penalties.inForce;
-    return ids ? [...ids].filter((id) => this.getCause(service, id) === 'failing').length : 0;
+    return this.#rows.get(service)?.penalties.failingCount ?? 0;
   }
 
-  update({ service, id, cause }: PenaltyUpdate): void {
+  update({ service, id, state: penalty }: PenaltyUpdate): void {
     const { state, clock } = this.#deps;
     const isKnown = this.has(service, id);
     const node = isKnown ? undefined : state.tree.get(instancePath(service, id));
-    if (!isKnown && (cause === 'none' || node === undefined)) return;
+    if (!isKnown && (penalty === 'none' || node === undefined)) return;
     const row = this.#rows.getOrInsertComputed(service, () => {
       return { penalties: new ServicePenalties(), sent: new Map(), dueMs: 0, isThrottled: false };
     });
-    row.penalties.update(id, cause, clock.nowMs(), node && decodeInstance(node)?.zone);
-    if (isKnown && cause !== 'none') return;
+    const zone = node && decodeInstance(node)?.zone;
+    if (!row.penalties.update(id, penalty, clock.nowMs(), zone)) return;
     if (row.isThrottled) row.dueMs = 0;
     else this.#refresh(service, row);
     row.isThrottled = true;

@@ -10,12 +10,13 @@ import {
   PENALTY_BURST,
   PENALTY_INTERVAL_MS,
   type PenaltyCause,
+  type PenaltyState,
 } from '../../../common/model/shared-penalty.js';
 
 const LIFETIME_MS = PENALTY_BURST * PENALTY_INTERVAL_MS;
 
 interface Entry {
-  readonly cause: PenaltyCause;
+  readonly state: Exclude<PenaltyState, 'none'>;
   readonly expiresAtMs: number;
   readonly zone: string;
   isVoid: boolean;
@@ -26,6 +27,7 @@ export class ServicePenalties {
   /** Limits the additions to `inForce`, each of which costs a message for every caller. */
   readonly #additions = new RateLimiter(PENALTY_INTERVAL_MS, PENALTY_BURST);
   #inForce: ReadonlySet<string> = new Set();
+  #failingCount = 0;
   #updatedAtMs = 0;
 
   /** The IDs as of the last `select`. The set is replaced when they change. */
@@ -33,9 +35,15 @@ export class ServicePenalties {
     return this.#inForce;
   }
 
+  /** The instances that callers avoid for failing requests, or that await a trial request. */
+  get failingCount(): number {
+    return this.#failingCount;
+  }
+
   /** Returns the cause of a penalty that is in force. */
   getCause(id: string): PenaltyCause | undefined {
-    return this.#inForce.has(id) ? this.#entries.get(id)?.cause : undefined;
+    const state = this.#inForce.has(id) ? this.#entries.get(id)?.state : undefined;
+    return state === 'half-open' ? undefined : state;
   }
 
   has(id: string): boolean {
@@ -47,12 +55,13 @@ export class ServicePenalties {
     return this.#inForce.size === 0 && nowMs >= this.#updatedAtMs + LIFETIME_MS;
   }
 
-  /** Raises, renews or ends a penalty. The instance's zone is needed only to raise it. */
-  update(id: string, cause: PenaltyCause | 'none', nowMs: number, newZone = ''): void {
+  /** Returns false for a mere renewal. The instance's zone is needed only to raise a penalty. */
+  update(id: string, state: PenaltyState, nowMs: number, newZone = ''): boolean {
     this.#updatedAtMs = nowMs;
-    const { isVoid = false, zone = newZone } = this.#entries.get(id) ?? {};
-    if (cause === 'none') this.#entries.delete(id);
-    else this.#entries.set(id, { cause, expiresAtMs: nowMs + LIFETIME_MS, zone, isVoid });
+    const { state: previous, isVoid = false, zone = newZone } = this.#entries.get(id) ?? {};
+    if (state === 'none') this.#entries.delete(id);
+    else this.#entries.set(id, { state, expiresAtMs: nowMs + LIFETIME_MS, zone, isVoid });
+    return state !== previous;
   }
 
   select(nowMs: number, upCount: number, isExempt: (id: string) => boolean): void {
@@ -61,7 +70,9 @@ export class ServicePenalties {
     if (2 * entries.size >= upCount) for (const entry of entries.values()) entry.isVoid = true;
     for (const [zone, group] of Map.groupBy(entries.values(), (entry) => entry.zone))
       if (zone !== '' && group.length > 1) for (const entry of group) entry.isVoid = true;
-    const wanted = [...entries.keys()].filter((id) => !entries.get(id)!.isVoid && !isExempt(id));
+    const valid = [...entries].filter(([id, { isVoid }]) => !isVoid && !isExempt(id));
+    this.#failingCount = valid.filter(([, { state }]) => state !== 'unresponsive').length;
+    const wanted = valid.filter(([, { state }]) => state !== 'half-open').map(([id]) => id);
     const kept = wanted.filter((id) => previous.has(id));
     if (kept.length < wanted.length && this.#additions.tryAcquire(nowMs))
       this.#inForce = new Set(wanted);

@@ -73,6 +73,17 @@ test('a server raises and ends its penalty at once, without a write or an event'
   expect(olderClient.takeDeliveries().filter((it) => it !== 'bookmark')).toEqual(['1 done']);
 });
 
+test('callers do not avoid a half-open server, but it still counts as failing', () => {
+  const { trio, other, servers, caller, signal } = setUp();
+  const counts = ['failing', 'half-open', 'failing', 'recovered'].map((kind) => {
+    signal(servers[0]!, kind, 's0');
+    trio.advance(120);
+    return other.parts.clients.penalties.countFailing('web');
+  });
+  expect(listPenalties(caller)).toEqual(['s0', '', 's0', '']);
+  expect(counts).toEqual([1, 1, 1, 0]);
+});
+
 test('a later caller gets the penalty, and one that stops watching an empty list', () => {
   const { servers, caller, subscribe, signal, advance } = setUp();
   signal(servers[0]!, 'failing', 's0');
@@ -228,6 +239,7 @@ test('the penalties of a shared outage are void, also for the last server to rec
   for (const [i, server] of servers.entries()) signal(server, 'failing', `s${i}`);
   advance(150);
   for (const i of [1, 2, 3, 4]) signal(servers[i]!, 'recovered', `s${i}`);
+  for (const kind of ['half-open', 'failing']) signal(servers[0]!, kind, 's0');
   advance(2_250);
   expect(listPenalties(caller)).toEqual(['s0', '']);
 });

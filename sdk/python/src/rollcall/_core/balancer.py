@@ -16,10 +16,8 @@ from .reports import ActiveRow, Outcome, Reporter
 
 _PENALTY_COMPARISONS = 20
 _PENALTY_SECONDS = 60.0
-# A shared penalty needs enough other instances to take the calls, and is sometimes ignored, so that
-# its server can succeed again.
+# A shared penalty needs enough other instances to take the calls.
 _SHARED_PENALTY_INSTANCES_MIN = 3
-_SHARED_PENALTY_IGNORED = 1 / 100
 _MASK = 0xFFFFFFFF
 
 
@@ -105,9 +103,7 @@ class _Pool:
         excluded = [each for each in tried if each in self._positions]
         for endpoint in excluded:
             self.discard(endpoint)
-        if penalized and (
-            len(self) < _SHARED_PENALTY_INSTANCES_MIN or random.random() < _SHARED_PENALTY_IGNORED
-        ):
+        if penalized and len(self) < _SHARED_PENALTY_INSTANCES_MIN:
             penalized = ()
         chosen = self._draw() if self._positions else None
         if chosen and len(self._positions) > 1 and (load := chosen.take_load(penalized)):

@@ -233,9 +233,10 @@ export const PEER_MESSAGES = flatten<PeerMessage>({
   },
   overdueCall: { plain: { service: 'web', id: 'a' } },
   penalty: {
-    none: { service: 'web', id: 'a', cause: 'none' },
-    failing: { service: 'web', id: 'a', cause: 'failing' },
-    unresponsive: { service: 'web', id: 'a', cause: 'unresponsive' },
+    none: { service: 'web', id: 'a', state: 'none' },
+    failing: { service: 'web', id: 'a', state: 'failing' },
+    unresponsive: { service: 'web', id: 'a', state: 'unresponsive' },
+    halfOpen: { service: 'web', id: 'a', state: 'half-open' },
   },
 });
 
