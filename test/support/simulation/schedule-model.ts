@@ -82,7 +82,7 @@ function createRoundRobinCaller(servers: number, random: Random): Caller {
 }
 
 /** Connects a monitor for each server to the member's rule. */
-function createSharedPenalties(time: SynchronousTime, servers: number) {
+export function createSharedPenalties(time: SynchronousTime, servers: number) {
   const penalties = new ServicePenalties();
   const monitors = listServers(servers).map(
     (i) =>
