@@ -45,7 +45,8 @@ import type {
   ServiceStatus,
   Sink,
 } from './member-api.js';
-import { Core, type CoreOptions, type Effects, type Persist } from './member-core.js';
+import type { CoreOptions } from './member-components.js';
+import { Core, type Effects, type Persist } from './member-core.js';
 import { MemberForwarder } from './member-forwarding.js';
 import { epochSupersededError, formatRemovedMessage } from './membership/membership-planner.js';
 import { streamBackupBlocks } from './replica/backup-stream.js';

@@ -33,7 +33,7 @@ import { COUNTER_BY_STATE, type InstanceCounts } from '../indexes/instance-count
 import { INSTANCES_COUNTED_AT_ONCE_MAX } from '../limits.js';
 import type { Member } from '../member.js';
 import type { MemberView } from '../member-api.js';
-import type { CoreComponents } from '../member-core.js';
+import type { CoreComponents } from '../member-components.js';
 import { countUnservedKeys } from '../queries/queue-queries.js';
 
 export interface ScrapeSnapshot {
