@@ -119,9 +119,9 @@ afterAll(async () => {
 
 test('the README contains only the code blocks that tests run', () => {
   // test/compat/packages/git.test.ts runs the block that installs, and
-  // test/compat/sdks/main-readme.test.ts those in Python and Go.
-  expect(BLOCKS.map(({ language }) => language).sort()).toEqual(
-    ['console', 'console', 'js', 'js', 'js', 'js', 'sh', 'sh', 'python', 'go'].sort(),
+  // test/compat/sdks/main-readme.test.ts those for Python and Go.
+  expect(BLOCKS.map(({ language }) => language).join(' ')).toBe(
+    'console sh js js js js sh python python sh go go console sh',
   );
   expect(START).toBe('exec node dist/command/main.js dev --demo');
 });
