@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { validateBody } from '../../common/codec/command.js';
 import type * as wire from '../../common/gen/index.js';
+import type { ConnectionFence } from '../../common/model/command.js';
 import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { asSessionId } from '../../common/model/id-types.js';
 import {
@@ -15,6 +16,7 @@ import {
 import type { SessionInfo } from '../../common/model/session.js';
 import type { Outgoing } from '../../common/rpc/message-types.js';
 import { toRegisterResponse } from './catalog-operations.js';
+import type { CallContext } from './fault-isolation.js';
 import {
   type CallerInfo,
   createMemberNameLookup,
@@ -58,6 +60,14 @@ export const SESSION_OPERATIONS: OperationsOf<wire.Services['Sessions'], 'Stream
     },
   ),
 };
+
+/**
+ * Returns the fence for a registration in a request to open a session. Call it before that request
+ * is sent: for a connection, before the client can see the accept.
+ */
+export function createFence({ service, deps }: CallContext): ConnectionFence {
+  return { revision: service.revision, time: Math.floor(deps.wallMs()) };
+}
 
 const openSessionOperation: Operation<wire.OpenSessionRequest, wire.OpenSessionResponse> = {
   toRequest: (message, { id, timeoutMs }, caller) => {

@@ -41,8 +41,14 @@ import type { CallContext } from './fault-isolation.js';
 import { type LocalClient, withLocalClient } from './local-client.js';
 import type { Principal, RequestContext } from './member-fanout.js';
 import { expectOutcome, expectQueryResult, toRejectionError } from './operation.js';
-import { resolveClientAddress, toInstanceSpec, toRegisterCommand } from './registration.js';
+import {
+  resolveClientAddress,
+  toInstanceSpec,
+  toRegisterCommand,
+  toRegisteredInstance,
+} from './registration.js';
 import { RequestQueue } from './request-queue.js';
+import { createFence } from './session-operations.js';
 import {
   deriveSessionName,
   hasDelegatedChecks,
@@ -316,21 +322,30 @@ export class TtlRegistrations {
         ? registerInSession(session, config, client)
         : undefined;
     });
-    return (
-      registeredInstance ??
-      withClient(async (client) => {
-        const { secretHash, ttlMs: requestedTimeoutMs, label } = config;
-        const sessionOptions = {
-          secretHash,
-          requestedTimeoutMs,
-          graceMs: 0,
-          label,
-        };
-        // If the session already exists, this reuses it with the new TTL.
-        const openSessionResponse = await client.send({ type: 'openSession', ...sessionOptions });
-        return registerInSession(expectOutcome(openSessionResponse, 'attached'), config, client);
-      })
-    );
+    return registeredInstance ?? withClient((client) => this.#openAndRegister(config, client));
+  }
+
+  /**
+   * Opens the session, or reuses it with the new TTL. An instance whose ID is free is registered by
+   * the same log entry.
+   */
+  async #openAndRegister(config: TtlConfig, client: LocalClient): Promise<RegisteredInstance> {
+    const { secretHash, ttlMs: requestedTimeoutMs, label } = config;
+    const spec = config.merge(config.spec, undefined);
+    const body = toCommand(spec, config.takeover);
+    const isValid = validateBody(body) === undefined;
+    const response = await client.send({
+      type: 'openSession',
+      secretHash,
+      requestedTimeoutMs,
+      graceMs: 0,
+      label,
+      registration: isValid ? { fence: createFence(this.#context), body } : undefined,
+    });
+    const registered = response.type === 'outcome' ? response.registered : undefined;
+    if (registered === undefined)
+      return registerInSession(expectOutcome(response, 'attached'), config, client);
+    return { instance: toRegisteredInstance(spec, body, registered), revision: response.revision };
   }
 }
 
@@ -411,7 +426,8 @@ async function renewUnchanged(
 /**
  * Performs a dry run of the registration and throws the error that it would fail with, so that no
  * session is opened in vain. Permission errors are not thrown here; the real registration reports
- * them, so that they are logged and counted.
+ * them, so that they are logged and counted. It follows a linearizable read of the same request, so
+ * this member's state is recent enough without another round trip to the leader.
  */
 async function assertAcceptable(
   client: LocalClient,
@@ -419,7 +435,7 @@ async function assertAcceptable(
   time: number,
 ): Promise<void> {
   const body = toCommand(spec, takeover);
-  const response = await client.read({ type: 'previewRegister', body, time });
+  const response = await client.read({ type: 'previewRegister', body, time }, 'session');
   const { preview } = expectQueryResult(response, 'registration');
   if (preview.type === 'refused' && preview.code !== 'DENIED') throw toRejectionError(preview);
 }

@@ -3,7 +3,6 @@
  * progress, and the long-running calls that must be redirected when the member shuts down.
  */
 
-import type { ConnectionFence } from '../../common/model/command.js';
 import type { RollcallError } from '../../common/model/errors.js';
 import type { MemberApi } from '../../server/member/member-api.js';
 import type { ApiContext } from '../api/api-context.js';
@@ -64,9 +63,4 @@ export function createContext(
     backups: { inProgress: 0 },
     writeBatcher: new WriteBatcher(deps),
   };
-}
-
-/** Returns the fence for a new connection. Call it before the client can see the accept. */
-export function createFence({ service, deps }: GrpcContext): ConnectionFence {
-  return { revision: service.revision, time: Math.floor(deps.wallMs()) };
 }

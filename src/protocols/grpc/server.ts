@@ -13,6 +13,7 @@ import { services } from '../../common/rpc/service-definitions.js';
 import type { BoundListener } from '../../common/rpc/tcp-listener.js';
 import type { MemberApi } from '../../server/member/member-api.js';
 import type { ProtocolContext, ProtocolServer } from '../api/protocol-adapter.js';
+import { createFence } from '../api/session-operations.js';
 import { listenForClients } from '../client-listener.js';
 import { createEnvironment } from '../environment.js';
 import { KEEPALIVE, WireServer } from '../grpc-common/connection.js';
@@ -20,7 +21,7 @@ import { ConnectionRejector } from '../grpc-common/connection-rejector.js';
 import { shuttingDownError, toCallStatus } from '../grpc-common/error-status.js';
 import { getIdentities } from '../grpc-common/principal.js';
 import { withSafeDecoders } from '../grpc-common/recovery-interceptor.js';
-import { createContext, createFence, type GrpcContext } from './adapter-context.js';
+import { createContext, type GrpcContext } from './adapter-context.js';
 import { handleReflection, reflectionServices } from './reflection.js';
 import { createServiceBindings } from './service-bindings.js';
 

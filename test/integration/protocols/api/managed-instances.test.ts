@@ -44,7 +44,12 @@ const REGISTRATION: ManagedRegistration = {
 function setUp() {
   const solo = SingleMemberCluster.elected();
   const context = {
-    service: { attach: solo.core.attach.bind(solo.core) },
+    service: {
+      attach: solo.core.attach.bind(solo.core),
+      get revision() {
+        return solo.core.tree.revision;
+      },
+    },
     deps: { nowMs: () => solo.nowMs, wallMs: () => solo.nowMs, after: () => () => {} },
   } as unknown as CallContext;
   /** Advances the member until the request has settled. */

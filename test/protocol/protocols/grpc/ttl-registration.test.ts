@@ -9,9 +9,22 @@ import { startTestCluster } from '../../../support/clusters/in-process.js';
 import { callOn } from '../../../support/protocols/grpc/harness.js';
 import { LONG_TTL_WEB, useTtlCluster, WEB } from '../../../support/protocols/grpc/ttl-cluster.js';
 
-const { Catalog } = services;
+const { Catalog, Tree } = services;
 const DRAINING = 3;
 const { call, listInstances, waitForDeparture } = useTtlCluster();
+
+test('one log entry opens the session and registers the instance, also after a deregistration', async () => {
+  const request = { ...LONG_TTL_WEB, service: 'returning' };
+  for (let round = 0; round < 2; round++) {
+    const { instance, revision } = await call(Catalog.RegisterTtl, request);
+    expect(await listInstances('returning')).toEqual([instance]);
+    // The ID of a session is the revision that opened it.
+    const { node } = await call(Tree.Get, { path: '/services/returning/a' });
+    expect(node!.stat).toMatchObject({ createRevision: revision, owner: revision });
+    await call(Catalog.DeregisterTtl, request);
+    expect(await listInstances('returning')).toEqual([]);
+  }
+});
 
 describe('renewing a TTL registration', () => {
   test('concurrent identical TTL registrations through all members create only one instance', async () => {

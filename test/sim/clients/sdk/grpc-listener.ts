@@ -5,11 +5,8 @@
 
 import type { Method } from '../../../../src/common/rpc/message-types.js';
 import { createApiContext } from '../../../../src/protocols/api/api-context.js';
-import {
-  createContext,
-  createFence,
-  type GrpcContext,
-} from '../../../../src/protocols/grpc/adapter-context.js';
+import { createFence } from '../../../../src/protocols/api/session-operations.js';
+import { createContext, type GrpcContext } from '../../../../src/protocols/grpc/adapter-context.js';
 import { createServiceBindings } from '../../../../src/protocols/grpc/service-bindings.js';
 import { shuttingDownError } from '../../../../src/protocols/grpc-common/error-status.js';
 import type { Link } from '../net/link.js';
