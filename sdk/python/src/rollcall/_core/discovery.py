@@ -9,6 +9,7 @@ from ..v1 import catalog_pb2 as pb
 from . import limits
 from .balancer import Balancer
 from .engine import Engine
+from .frozen import create_constructor
 from .overdue import OverdueDetector
 from .subscription import Subscription, Watch
 
@@ -22,27 +23,30 @@ _CHANGE_TYPES: dict[int, Literal["join", "change", "leave"]] = {
     pb.CHANGE_TYPE_CHANGE: "change",
     pb.CHANGE_TYPE_LEAVE: "leave",
 }
+_EMPTY: Mapping[str, Any] = frozendict()
+_new_instance = create_constructor(Instance)
 
 
 def parse_instance(message: pb.Instance) -> Instance:
-    return Instance(
-        service=message.service,
-        id=message.id,
-        address=message.address,
-        port=message.port,
-        url=message.url,
-        state=_STATES.get(message.state, "DOWN"),
-        weight=message.weight,
-        tags=frozendict(message.tags) if message.tags else frozendict(),
-        ports=frozendict(message.ports) if message.ports else frozendict(),
-        protocol=message.protocol,
-        base_path=message.base_path,
-        zone=message.zone,
-        region=message.region,
-        suspect=message.suspect,
-        reasons=tuple(message.reasons),
-        sequence=message.sequence,
-        incarnation=message.incarnation,
+    # Keyword arguments would cost more than the rest of the constructor.
+    return _new_instance(
+        message.service,
+        message.id,
+        message.address,
+        message.port,
+        message.url,
+        _STATES.get(message.state, "DOWN"),
+        message.weight,
+        frozendict(tags) if (tags := message.tags) else _EMPTY,
+        frozendict(ports) if (ports := message.ports) else _EMPTY,
+        message.protocol,
+        message.base_path,
+        message.zone,
+        message.region,
+        message.suspect,
+        tuple(reasons) if (reasons := message.reasons) else (),
+        message.sequence,
+        message.incarnation,
     )
 
 

@@ -8,6 +8,7 @@ from ..model import Node, NodeChange, NodeSnapshot, WatchScope
 from ..v1 import tree_pb2 as pb
 from . import limits
 from .engine import Engine
+from .frozen import create_constructor
 from .subscription import Subscription, Watch
 
 _SCOPES = {
@@ -21,6 +22,7 @@ _EVENT_TYPES: dict[int, Literal["created", "changed", "deleted"]] = {
     pb.EVENT_TYPE_DELETED: "deleted",
 }
 _SKIPPED_EVENT_TYPES = (pb.EVENT_TYPE_OVERRIDDEN, pb.EVENT_TYPE_HEALTH_CHANGED)
+_new_node = create_constructor(Node)
 
 
 def encode_data(data: str | bytes) -> bytes:
@@ -33,7 +35,9 @@ def _parse_node(message: pb.Node) -> Node:
 
 def _create_node(path: str, data: bytes, stat: pb.Stat) -> Node:
     is_ephemeral = stat.kind == pb.NODE_KIND_EPHEMERAL
-    return Node(path, data, stat.version, stat.create_revision, stat.modify_revision, is_ephemeral)
+    return _new_node(
+        path, data, stat.version, stat.create_revision, stat.modify_revision, is_ephemeral
+    )
 
 
 class Tree:
@@ -149,7 +153,8 @@ class _NodeSubscription(Subscription):
         if self._nodes is None or chunk.restarted:
             self._nodes, self._events = {}, []
         for it in chunk.nodes:
-            self._nodes[it.node.path] = _parse_node(it.node)
+            node = _parse_node(it.node)
+            self._nodes[node.path] = node
         if chunk.complete:
             self._publish(NodeSnapshot(tuple(self._nodes.values()), chunk.revision))
             self._nodes = None
