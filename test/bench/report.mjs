@@ -47,13 +47,13 @@ function buildTables(cases) {
 
 function resultRows(cases) {
   const names = [...new Set(cases.flatMap(({ systems }) => Object.keys(systems)))];
-  const hasRatio = cases.some(({ ratios }) => Object.keys(ratios).length > 0);
+  const peers = [...new Set(cases.flatMap(({ ratios }) => Object.keys(ratios)))];
   const head = [
     'workload',
     'case',
     'unit',
     ...names,
-    ...(hasRatio ? ['times better'] : []),
+    ...peers.map((peer) => `times better than ${peer}`),
     'goal',
   ];
   const rows = cases.map(({ workload, case: label, unit, systems, ratios, goal }) => [
@@ -61,19 +61,18 @@ function resultRows(cases) {
     label,
     unit,
     ...names.map((name) => describeSpread(systems[name])),
-    ...(hasRatio ? [describeRatios(ratios)] : []),
+    ...peers.map((peer) => describeRatio(ratios[peer])),
     goal ?? ABSENT,
   ]);
   return [head, ...rows];
 }
 
-/** Formats the ratios to other systems, as in "1.27 × etcd (1.19 – 1.31)". */
-function describeRatios(ratios) {
-  const parts = Object.entries(ratios).map(([peer, { values, median, lowest, highest }]) => {
-    const spread = values.length > 1 ? ` (${lowest.toFixed(2)} – ${highest.toFixed(2)})` : '';
-    return `${median.toFixed(2)} × ${peer}${spread}`;
-  });
-  return parts.join(', ') || ABSENT;
+/** Formats the ratio to another system, as in "1.27 (1.19 – 1.31)". */
+function describeRatio(ratio) {
+  if (ratio === undefined) return ABSENT;
+  const { values, median, lowest, highest } = ratio;
+  const spread = values.length > 1 ? ` (${lowest.toFixed(2)} – ${highest.toFixed(2)})` : '';
+  return `${median.toFixed(2)}${spread}`;
 }
 
 /** Formats the median, followed by the range of the values. */

@@ -75,7 +75,14 @@ test('ratios against other systems are computed per round, and the report shows 
   ]);
   expect(cases[0]?.ratios.zookeeper).toMatchObject({ median: 2, lowest: 1, highest: 3 });
   const text = describeFigures({ cases, about: RUN_INFO });
-  expect(text).toContain('2.00 × zookeeper (1.00 – 3.00), 2.00 × etcd');
+  const [head, row] = text
+    .split('\n\n')[1]
+    .split('\n')
+    .map((line) => line.split(/ {2,}/));
+  expect(Object.fromEntries(head.map((name, i) => [name, row[i]]))).toMatchObject({
+    'times better than zookeeper': '2.00 (1.00 – 3.00)',
+    'times better than etcd': '2.00',
+  });
 });
 
 test('the benchmark report flags a CPU-bound load generator and shows why a case failed', () => {
