@@ -276,9 +276,10 @@ test('the command that the short help suggests prints the full help through npx'
   expect(await npx(suggested!)).toContain('deregister [options]');
 });
 
-test('node_modules/.bin/rollcall reports the same version as the built CLI', async () => {
+test('node_modules/.bin/rollcall prints the same help as the built CLI', async () => {
   const linked = join(ROOT, 'node_modules', '.bin', 'rollcall');
-  const { stdout } = await run(linked, ['--version']);
-  const direct = await run(process.execPath, [MAIN, '--version']);
+  const { stdout } = await run(linked, ['--help']);
+  const direct = await run(process.execPath, [MAIN, '--help']);
+  expect(stdout).toContain('Usage: rollcall');
   expect(stdout).toBe(direct.stdout);
 });
