@@ -171,8 +171,10 @@ export const CATALOG_OPERATIONS: OperationsOf<
       const polling = { type: 'poll', protocol: 'gRPC', connection: principal } as const;
       const freshness = request.inspectOnly || request.after !== '' ? 'inspection' : polling;
       drainWaits.record({ root, service, region, identities: principal.identities, freshness });
-      const page = decodePage(nodes, member, () =>
-        JSON.stringify([member.status().clusterEpoch, root, service, request.after]),
+      const page = decodePage(
+        nodes,
+        member,
+        JSON.stringify(['instances', root, service, request.after]),
       );
       const instances = applyFilter(page, filter && { ...filter, region });
       const lastNode = more ? nodes.at(-1) : undefined;

@@ -2,11 +2,16 @@
 import { validateAddress } from '../../common/codec/instance-address.js';
 import type * as wire from '../../common/gen/index.js';
 import { invalidArgument, type RollcallError } from '../../common/model/errors.js';
-import { validateHostName } from '../../common/model/hosts.js';
+import { type Host, validateHostName } from '../../common/model/hosts.js';
+import { resolveNamespaceRoot } from '../../common/model/namespace.js';
 import { validateName } from '../../common/model/path.js';
+import type { Outgoing } from '../../common/rpc/message-types.js';
 import { toInstanceMessage } from '../../common/rpc/proto-conversions.js';
-import type { Query } from '../../server/member/read-query-types.js';
+import type { MemberApi } from '../../server/member/member-api.js';
+import type { Query, QueryResult } from '../../server/member/read-query-types.js';
+import { decodePage } from './cache/page-decoder.js';
 import {
+  type Operation,
   type OperationsOf,
   type RequestHeader,
   readOperation,
@@ -17,11 +22,12 @@ import {
 } from './operation.js';
 
 type HostMethod = 'Hosts' | 'DrainHost' | 'UndrainHost' | 'RemoveHost' | 'PreviewDrain';
+type ListedHosts = Extract<QueryResult, { readonly type: 'hosts' }>['hosts'];
 
 export const HOST_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], HostMethod>> = {
-  Hosts: readOperation('hosts', toHostsQuery, ({ hosts, next }) => ({
-    hosts: hosts.map((host) => ({ ...host, instances: host.instances.map(toInstanceMessage) })),
-    nextAfter: next === undefined ? '' : Buffer.from(next.join('\0')).toString('base64url'),
+  Hosts: createHostsOperation((host) => ({
+    ...host,
+    instances: host.instances.map(toInstanceMessage),
   })),
   DrainHost: writeOperation(({ host, actor, reason, until, force, overrideRevision }) => {
     return { kind: 'drainHost', host, actor, reason, until, force, overrideRevision };
@@ -50,6 +56,35 @@ export const HOST_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], HostMe
     'type' in preview ? toRejectionError(preview) : { ...preview },
   ),
 };
+
+/**
+ * Returns the operation that lists a page of hosts. `convert` returns the message of a host, or its
+ * JSON for a response that will be JSON.
+ */
+export function createHostsOperation(
+  convert: (host: Host) => Outgoing<wire.Host> | string,
+): Operation<wire.HostsRequest, wire.HostsResponse> {
+  return readOperation('hosts', toHostsQuery, ({ hosts, next }, request, member, principal) => {
+    const root = resolveNamespaceRoot(principal);
+    const key = JSON.stringify(['hosts', root, request.host, request.after]);
+    return {
+      hosts: decodeHosts(hosts, member, key).map(convert) as Outgoing<wire.Host>[],
+      nextAfter: next === undefined ? '' : Buffer.from(next.join('\0')).toString('base64url'),
+    };
+  });
+}
+
+function decodeHosts(hosts: ListedHosts, member: MemberApi, key: string): Host[] {
+  const pageNodes = hosts.flatMap(({ nodes }) => nodes);
+  const pageInstances = decodePage(pageNodes, member, key);
+  let end = 0;
+  // The page has only nodes that are instances, so both lists have the same positions.
+  return hosts.map(({ name, agents, drain, nodes }) => {
+    end += nodes.length;
+    const instances = pageInstances.slice(end - nodes.length, end);
+    return drain === undefined ? { name, agents, instances } : { name, agents, drain, instances };
+  });
+}
 
 /** Builds the announcement of a host. It is available only within a session. */
 export function toAnnounceRequest(

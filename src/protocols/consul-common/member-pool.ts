@@ -8,7 +8,7 @@ const HOSTS_QUERY = { type: 'hosts', recordsOnly: true, limit: 1_000 } as const;
 
 /** Returns the agents that the client may see. A `name` that is not empty selects one host. */
 export async function readPoolAgents(client: LocalClient, name: string): Promise<PoolMember[]> {
-  const hosts: Host[] = [];
+  const hosts: Pick<Host, 'name' | 'agents'>[] = [];
   let after: readonly [string, string] | undefined;
   do {
     const page = expectQueryResult(

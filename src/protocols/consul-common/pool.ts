@@ -60,7 +60,7 @@ export function toPoolServer(
   };
 }
 
-export function toPoolAgents(hosts: readonly Host[]): PoolMember[] {
+export function toPoolAgents(hosts: readonly Pick<Host, 'name' | 'agents'>[]): PoolMember[] {
   return hosts.flatMap(({ name, agents }) => {
     const agent = agents.find(({ isUp }) => isUp) ?? agents.at(-1);
     if (agent === undefined) return [];

@@ -1,6 +1,7 @@
 /** Consul's `/v1/session` endpoints, on lock sessions (`model/key-locks.ts`). */
 
 import { createHash, randomUUID } from 'node:crypto';
+import { decodeInstances } from '../../common/catalog/instance-filter.js';
 import { servicePath } from '../../common/codec/instance.js';
 import { sleep } from '../../common/lib/time/timeout.js';
 import {
@@ -89,7 +90,7 @@ function listHostInstances(
     do {
       const query = { type: 'hosts', name, recordsOnly: false, limit: PAGE_NODES_MAX } as const;
       const page = expectQueryResult(await client.read({ ...query, after }), 'hosts');
-      instances.push(...page.hosts.flatMap((host) => host.instances));
+      instances.push(...page.hosts.flatMap((host) => decodeInstances(host.nodes)));
       after = page.next;
     } while (after !== undefined);
     return instances;

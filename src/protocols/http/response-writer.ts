@@ -86,13 +86,16 @@ export function sendJson(
 
 /**
  * Serializes JSON with each element of a top-level array on its own line, so that it is readable
- * and works with `grep`.
+ * and works with `grep`. `formatItem` returns the JSON of such an element.
  */
-export function formatJson(json: object): string {
+export function formatJson(
+  json: object,
+  formatItem: (item: never) => string = JSON.stringify,
+): string {
   const definedEntries = Object.entries(json).filter(([, value]) => value !== undefined);
   const fields = definedEntries.map(([name, value]) => {
     const isNonEmptyArray = Array.isArray(value) && value.length > 0;
-    const items = isNonEmptyArray ? value.map((item) => JSON.stringify(item)).join(',\n') : '';
+    const items = isNonEmptyArray ? value.map((item) => formatItem(item as never)).join(',\n') : '';
     return `${JSON.stringify(name)}:${isNonEmptyArray ? `[\n${items}\n]` : JSON.stringify(value)}`;
   });
   return `{${fields.join(',')}}\n`;

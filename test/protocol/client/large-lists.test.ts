@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { decodeInstance } from '../../../src/common/codec/instance.js';
+import { NO_INDEX } from '../../../src/common/model/id-types.js';
 import { ADMIN } from '../../../src/common/model/node.js';
 import { decodePage } from '../../../src/protocols/api/cache/page-decoder.js';
 import { CACHED_PAGE_NODES_MIN } from '../../../src/protocols/api/limits.js';
@@ -16,7 +17,14 @@ async function start(zone = 'a') {
   const registrations = await Promise.all(
     Array.from({ length: SIZE }, (_, i) => register(client, i, zone)),
   );
-  const list = async () => (await client.instances('web')).instances;
+  /** Returns the instances, after it has checked that the list of hosts has the same ones. */
+  const list = async () => {
+    const { instances } = await client.instances('web');
+    const byHost = instances.toSorted((a, b) => (a.address < b.address ? -1 : 1));
+    const hosts = await client.admin.hosts();
+    expect(hosts.flatMap((host) => host.instances)).toEqual(byHost);
+    return instances;
+  };
   const find = async (id: string) => (await list()).find((instance) => instance.id === id);
   expect(await list()).toHaveLength(SIZE);
   return { client, registrations, list, find };
@@ -75,13 +83,36 @@ test('only the instances that have changed are decoded again', async () => {
   const owner = {};
   const decode = async () => {
     const { nodes } = await client.list('/services/web', { withData: true });
-    const instances = decodePage(nodes, owner, () => 'web');
+    const instances = decodePage(nodes, owner, 'web');
     expect(instances).toEqual(nodes.map(decodeInstance));
     return instances;
   };
   const before = await decode();
   await registrations[7]!.update({ address: '10.1.0.8', port: 80, weight: 5 });
   expect((await decode()).filter((it) => !before.includes(it))).toMatchObject([{ id: 'i-7' }]);
+});
+
+test('an instance is not decoded again while the drain of its host is unchanged', async () => {
+  const { client } = await start();
+  const { nodes } = await client.list('/services/web', { withData: true });
+  const member = {};
+  const decode = (reason: string) => {
+    const drain = {
+      action: 'drain',
+      actor: '',
+      reason,
+      until: 0,
+      revision: NO_INDEX,
+      host: 'h',
+    } as const;
+    return decodePage(
+      nodes.map((node) => ({ ...node, override: { ...drain } })),
+      member,
+      'web',
+    )[0];
+  };
+  expect(decode('first')).toBe(decode('first'));
+  expect(decode('second')).toMatchObject({ override: { reason: 'second' } });
 });
 
 test('a registration time beyond 2^53 in the data of one node does not break the list', async () => {

@@ -1,5 +1,6 @@
 /** A driver for the commands of hosts. Its senders are clients, so access rules apply to them. */
 
+import { decodeInstances } from '../../../src/common/catalog/instance-filter.js';
 import { decodeInstance, encodeInstance } from '../../../src/common/codec/instance.js';
 import { type AgentReport, EMPTY_REPORT } from '../../../src/common/model/agent-problems.js';
 import type { CommandBody } from '../../../src/common/model/command.js';
@@ -77,13 +78,17 @@ export class HostDriver extends Driver {
 
   page(request: Partial<HostsRequest> = {}) {
     const defaults = { root: '/', name: '', recordsOnly: false, after: undefined, limit: 1_000 };
-    return this.tree.hosts({
+    const { hosts, next } = this.tree.hosts({
       ...defaults,
       seesAllHosts: true,
       isVisible: () => true,
       isServiceVisible: () => true,
       ...request,
     });
+    return {
+      hosts: hosts.map(({ nodes, ...host }) => ({ ...host, instances: decodeInstances(nodes) })),
+      next,
+    };
   }
 
   /** Returns the names of each host's instances. */

@@ -4,6 +4,7 @@
  * from an authorized read of the tree, so the cache decides neither what is listed nor how recent
  * it is.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { decodeInstances } from '../../../common/catalog/instance-filter.js';
 import { estimateListBytes } from '../../../common/catalog/instance-size.js';
 import { decodeInstance } from '../../../common/codec/instance.js';
@@ -20,15 +21,14 @@ interface Entry extends Pick<TreeNode, 'stat'> {
   readonly instance: Instance;
 }
 
-/** `owner` and `getKey` must identify the page, and the history to which its revisions belong. */
+/** `key` identifies the page at this member, whose revisions all belong to one cluster epoch. */
 export function decodePage(
   nodes: readonly TreeNode[],
-  owner: object,
-  getKey: () => string,
+  member: object,
+  key: string,
 ): readonly Instance[] {
   if (nodes.length < CACHED_PAGE_NODES_MIN) return decodeInstances(nodes);
-  const key = `instances ${getKey()}`;
-  const previous = responseCache.get<ReadonlyMap<string, Entry>>(owner, key);
+  const previous = responseCache.get<ReadonlyMap<string, Entry>>(member, key);
   const entries = new Map<string, Entry>();
   const instances: Instance[] = [];
   let hasNewEntries = false;
@@ -42,7 +42,7 @@ export function decodePage(
   }
   if (hasNewEntries)
     responseCache.set(
-      owner,
+      member,
       key,
       entries,
       estimateListBytes(instances) + entries.size * NODE_BYTES,
@@ -62,7 +62,12 @@ function isCurrent(entry: Entry, { data, stat, override, extension }: TreeNode):
     data.length > 0 &&
     stat.modifyRevision === entry.stat.modifyRevision &&
     stat.incarnation === entry.stat.incarnation &&
-    override === entry.override &&
+    isSameOverride(override, entry.override) &&
     extension === entry.extension
   );
+}
+
+/** The override that a host's drain gives an instance is a new object at every read. */
+function isSameOverride(a: TreeNode['override'], b: TreeNode['override']): boolean {
+  return a === b || isDeepStrictEqual(a, b);
 }

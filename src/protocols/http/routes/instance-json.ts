@@ -5,9 +5,10 @@
  */
 
 import type { HealthCheck } from '../../../common/model/health-check.js';
+import type { Host } from '../../../common/model/hosts.js';
 import type { Instance } from '../../../common/model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../common/model/limits.js';
-import { fieldNames } from '../../../common/rpc/proto-json.js';
+import { fieldNames, toJson } from '../../../common/rpc/proto-json.js';
 import { cacheTextOnReuse } from '../../api/cache/response-cache.js';
 
 /** The JSON values of fields that an instance may lack. */
@@ -51,6 +52,14 @@ function toCheckFields(check: HealthCheck): object {
     pending,
     recheckRevision,
   };
+}
+
+/** Serializes the API's Host message. */
+export function serializeHost({ name, agents, drain, instances }: Host): string {
+  const json = toJson('Host', { name, agents, drain });
+  // The instances have their own cached text, and all other fields precede them.
+  const fields = JSON.stringify({ name, agents: json.agents, drain: json.drain }).slice(1, -1);
+  return `{${fields},"instances":[${instances.map(serializeInstance).join(',')}]}`;
 }
 
 /** Yields the serialized instances joined by commas, in chunks of a few dozen kilobytes. */

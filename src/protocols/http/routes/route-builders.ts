@@ -19,7 +19,7 @@ import {
 } from '../../api/member-operations.js';
 import type { Operation } from '../../api/operation.js';
 import type { TtlRegistrations } from '../../api/ttl-registration.js';
-import { sendJson } from '../response-writer.js';
+import { formatJson, sendJson } from '../response-writer.js';
 import type { EventStreamDeps } from '../sse-stream.js';
 import {
   getPrincipal,
@@ -119,6 +119,22 @@ export function operationRoute<Rpc extends Method>(
   });
 }
 
+/**
+ * Creates a route for an operation whose response has a list, of which it has already serialized
+ * each element. The other fields must be numbers or strings.
+ */
+export function serializedListRoute<Rpc extends Method>(
+  verbAndPath: `${Verb} /${string}`,
+  summary: string,
+  { operation, ...spec }: RpcRouteSpec<Rpc> & { readonly operation: Operation<RpcRequest<Rpc>> },
+): Route {
+  return createRpcRoute(verbAndPath, summary, spec, async (readMessage, c, deps) => {
+    const message = readMessage();
+    const response = await withRequestClient(c, deps, (client) => client.run(operation, message));
+    return formatJson(response as object, String);
+  });
+}
+
 /** Creates a route for a write that consists of several requests to the replicated state. */
 export function taskRoute<Rpc extends Method>(
   verbAndPath: `${Verb} /${string}`,
@@ -169,7 +185,7 @@ export function memberRoute<Rpc extends Method>(
 /**
  * Builds a REST route for a gRPC method. `execute` receives a `readMessage` function that parses
  * and validates the request, so that it can check authorization before any validation error is
- * thrown.
+ * thrown. It returns the response message, or its JSON.
  */
 function createRpcRoute<Rpc extends Method>(
   verbAndPath: `${Verb} /${string}`,
@@ -179,7 +195,7 @@ function createRpcRoute<Rpc extends Method>(
     readMessage: () => RpcRequest<Rpc>,
     c: Request,
     deps: RouteDeps,
-  ) => Promise<Outgoing<RpcResponse<Rpc>>>,
+  ) => Promise<Outgoing<RpcResponse<Rpc>> | string>,
 ): Route {
   const [verb, path] = verbAndPath.split(' ') as [Verb, string];
   const [request, response] = [`${rpc}Request`, `${rpc}Response`] as [MessageName, MessageName];
@@ -203,7 +219,11 @@ function createRpcRoute<Rpc extends Method>(
         const params = mapParams({ ...body, ...queryParams, ...parsePathParams(c, request) }, deps);
         return fromJson(request, withActor(request, params, c, deps)) as RpcRequest<Rpc>;
       };
-      return sendJson(c, toJson<MessageName>(response, await execute(readMessage, c, deps)));
+      const result = await execute(readMessage, c, deps);
+      return sendJson(
+        c,
+        typeof result === 'string' ? result : toJson<MessageName>(response, result),
+      );
     },
   };
 }

@@ -7,6 +7,7 @@ import { invalidArgument } from '../../../common/model/errors.js';
 import { type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
 import { CATALOG_OPERATIONS } from '../../api/catalog-operations.js';
 import { CLUSTER_OPERATIONS } from '../../api/cluster-operations.js';
+import { createHostsOperation } from '../../api/host-operations.js';
 import { MEMBER_OPERATIONS } from '../../api/member-operations.js';
 import { QUEUE_OPERATIONS } from '../../api/queue-operations.js';
 import { changeRollout, setSplit } from '../../api/release/release-operations.js';
@@ -14,6 +15,7 @@ import { SESSION_OPERATIONS } from '../../api/session-operations.js';
 import { TREE_OPERATIONS } from '../../api/tree-operations.js';
 import { INSTANCE_ROUTES, PROMETHEUS_ROUTES } from './discovery-routes.js';
 import { explainDepartures, registerInstance, removeInstance } from './instance-handlers.js';
+import { serializeHost } from './instance-json.js';
 import { LOCKS_SCHEMA, listLocks } from './lock-handlers.js';
 import { createMemberNodeReader, deleteValue, writeValue } from './node-handlers.js';
 import { createNodeReadRoute } from './node-reads.js';
@@ -24,6 +26,7 @@ import {
   operationRoute,
   type Route,
   type RouteDeps,
+  serializedListRoute,
   taskRoute,
 } from './route-builders.js';
 import { readRelease, readSettings, writeSettings } from './service-settings-handlers.js';
@@ -215,10 +218,10 @@ const REGION_ROUTES: readonly Route[] = [
 ];
 
 const HOST_ROUTES: readonly Route[] = [
-  operationRoute('GET /hosts', 'hosts, with their agents and instances; ?host=NAME for one', {
+  serializedListRoute('GET /hosts', 'hosts, with their agents and instances; ?host=NAME for one', {
     rpc: 'Hosts',
     query: ['host', 'after', 'limit'],
-    operation: CATALOG_OPERATIONS.Hosts,
+    operation: createHostsOperation(serializeHost),
   }),
   operationRoute('DELETE /hosts/{host}', 'removes a host whose agent is down, with its drain', {
     rpc: 'RemoveHost',

@@ -3,6 +3,7 @@
  * catalog cache, so that they are not decoded again for each refresh.
  */
 
+import { decodeInstances } from '../../../common/catalog/instance-filter.js';
 import { shorten, summarizeHealth, toOneLine } from '../../../common/format/instance-health.js';
 import { runInSlices, type Steps } from '../../../common/lib/time/time-slicing.js';
 import { RollcallError } from '../../../common/model/errors.js';
@@ -81,11 +82,11 @@ async function readHosts(source: ViewDataSource, name: string): Promise<HostMap>
   const query = { type: 'hosts', name, recordsOnly: name === '', limit: 0 } as const;
   let page = await source.read({ ...query, after: undefined }, 'hosts');
   for (; ; page = await source.read({ ...query, after: page.next }, 'hosts')) {
-    for (const host of page.hosts) {
+    for (const { nodes, ...host } of page.hosts) {
       const key = toHostKey(host.name);
       const hasRecord = host.agents.length > 0 || host.drain !== undefined;
       if (hasRecord && !hosts.has(key)) hosts.set(key, { ...host, instances: [] });
-      for (const instance of host.instances)
+      for (const instance of decodeInstances(nodes))
         if (instance.service !== HOSTS_SERVICE) addInstance(hosts, instance);
     }
     if (page.next === undefined) return hosts;

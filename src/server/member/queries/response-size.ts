@@ -29,6 +29,12 @@ export function estimateResponseBytes(response: QueryResult): number {
       return NODE_BYTES;
     case 'nodes':
       return estimateNodesBytes(response.nodes ?? []) + estimateValueBytes(response.weights);
+    case 'hosts':
+      return sum(
+        response.hosts,
+        ({ name, agents, drain, nodes }) =>
+          estimateValueBytes([name, agents, drain]) + estimateNodesBytes(nodes),
+      );
     case 'names':
       return NODE_BYTES + response.names.bytes;
     case 'batch':

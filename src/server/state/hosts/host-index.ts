@@ -4,7 +4,12 @@
  * instance is decoded at the next search, so a write costs no decoding.
  */
 
-import { decodeLocation, isInstancePath, SERVICES_ROOT } from '../../../common/codec/instance.js';
+import {
+  decodeLocation,
+  type InstanceLocation,
+  isInstancePath,
+  SERVICES_ROOT,
+} from '../../../common/codec/instance.js';
 import { MultiMap } from '../../../common/lib/collections/multi-map.js';
 import { SortedKeys } from '../../../common/lib/collections/sorted-keys.js';
 import type { TreeEvent } from '../../../common/model/event.js';
@@ -17,12 +22,14 @@ import {
   type NodeTable,
 } from '../node-table.js';
 
-/** An instance's host field, or else its address; and its address. Both are as by `toHostKey`. */
-type Keys = readonly [location: string, address: string];
+/** Returns an instance's host field, or else its address; and its address. */
+function toKeys({ host, address }: InstanceLocation): readonly [location: string, address: string] {
+  return [toHostKey(host || address), toHostKey(address)];
+}
 
 class NamespaceIndex {
   readonly pathsByKey = new MultiMap<string, string>();
-  readonly keysByPath = new Map<string, Keys>();
+  readonly locationsByPath = new Map<string, InstanceLocation>();
   /** The paths of the nodes that have changed since they were indexed. */
   readonly pending = new Set<string>();
   /** The services that are older than the index, and whose instances it has yet to list. */
@@ -31,22 +38,24 @@ class NamespaceIndex {
   /** Undefined until hosts are first listed. */
   sortedLocations: SortedKeys | undefined;
 
-  add(path: string, keys: Keys): void {
-    this.keysByPath.set(path, keys);
+  add(path: string, location: InstanceLocation): void {
+    this.locationsByPath.set(path, location);
+    const keys = toKeys(location);
     for (const key of keys) this.pathsByKey.add(key, path);
-    this.#count(keys, 1);
+    this.#count(keys[0], 1);
   }
 
   remove(path: string): void {
     this.pending.delete(path);
-    const keys = this.keysByPath.get(path);
-    if (keys === undefined) return;
+    const location = this.locationsByPath.get(path);
+    if (location === undefined) return;
+    const keys = toKeys(location);
     for (const key of keys) this.pathsByKey.delete(key, path);
-    this.keysByPath.delete(path);
-    this.#count(keys, -1);
+    this.locationsByPath.delete(path);
+    this.#count(keys[0], -1);
   }
 
-  #count([location]: Keys, change: number): void {
+  #count(location: string, change: number): void {
     const count = (this.countByLocation.get(location) ?? 0) + change;
     if (count > 0) {
       this.countByLocation.set(location, count);
@@ -90,12 +99,17 @@ export class HostIndex {
     return this.#update(root).pathsByKey.get(toHostKey(name));
   }
 
+  /** Returns the host field and the address of an instance that `find` has returned. */
+  getLocation(root: string, path: string): InstanceLocation {
+    return this.#update(root).locationsByPath.get(path)!;
+  }
+
   /** Returns the keys of all host fields and addresses in a namespace, in unspecified order. */
   keys(root: string): Iterable<string> {
     return this.#update(root).pathsByKey.keys();
   }
 
-  /** Returns the first location (see `Keys`) that follows `key`. */
+  /** Returns the first location (see `toKeys`) that follows `key`. */
   findNextKey(root: string, key: string): string | undefined {
     const index = this.#update(root);
     index.sortedLocations ??= new SortedKeys(index.countByLocation.keys());
@@ -122,7 +136,7 @@ export class HostIndex {
       const node = this.#nodes.get(path);
       const location = node && decodeLocation(node.data);
       if (location === undefined) continue;
-      index.add(path, [toHostKey(location.host || location.address), toHostKey(location.address)]);
+      index.add(path, { host: location.host, address: location.address });
     }
     return index;
   }

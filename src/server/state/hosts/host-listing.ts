@@ -1,7 +1,9 @@
-/** Lists hosts and their instances, in pages. */
+/**
+ * Lists hosts and the nodes of their instances, in pages. It decodes no instance, so that the
+ * reader can reuse those of an earlier read.
+ */
 
 import type { HostRow } from '../../../common/codec/host-row.js';
-import { decodeInstance } from '../../../common/codec/instance.js';
 import { AGENT_PROBLEMS, isKnownProblem } from '../../../common/model/agent-problems.js';
 import { estimateHealthBytes } from '../../../common/model/health-check.js';
 import {
@@ -11,12 +13,11 @@ import {
   listAgentProblems,
   toHostKey,
 } from '../../../common/model/hosts.js';
-import type { Instance } from '../../../common/model/instance.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../common/model/limits.js';
 import { qualifyPath, toClientPath } from '../../../common/model/namespace.js';
+import type { TreeNode } from '../../../common/model/node.js';
 import { comparePaths } from '../../../common/model/path.js';
 import { toTreeNode } from '../instance-nodes.js';
-import type { NodeRecord } from '../node-table.js';
 import type { TreeState } from '../state-tables.js';
 import { findHostRow, listReachedInstances, listRelatedInstances } from './host-resolution.js';
 import { isAgentUp } from './host-table.js';
@@ -47,16 +48,21 @@ export interface HostsRequest extends HostsQuery {
   isServiceVisible(service: string): boolean;
 }
 
+export interface ListedHost extends Omit<Host, 'instances'> {
+  /** The node of each instance. */
+  readonly nodes: readonly TreeNode[];
+}
+
 export interface HostsPage {
   /** Sorted by name. The last host may continue on the next page. Any page may be empty. */
-  readonly hosts: readonly Host[];
+  readonly hosts: readonly ListedHost[];
   /** Undefined on the last page. */
   readonly next: HostCursor | undefined;
 }
 
 export function listHosts(state: TreeState, request: HostsRequest): HostsPage {
   const { root, after, limit, recordsOnly, seesAllHosts } = request;
-  const hosts: Host[] = [];
+  const hosts: ListedHost[] = [];
   let [count, bytes, skipped] = [0, 0, 0];
   let next: HostCursor | undefined;
   const isFull = () => count >= limit || bytes >= PAGE_BYTES_MAX;
@@ -80,19 +86,17 @@ export function listHosts(state: TreeState, request: HostsRequest): HostsPage {
       continue;
     }
     if (isFull()) return { hosts, next };
-    const instances: Instance[] = [];
-    const isOwn = entry !== undefined && toHostKey(getHostName(entry.instance)) === key;
-    hosts.push(
-      toHost(row?.name ?? (isOwn ? getHostName(entry!.instance) : key), row, { agents, instances }),
-    );
+    const nodes: TreeNode[] = [];
+    const isOwn = entry !== undefined && toHostKey(entry.hostName) === key;
+    hosts.push(toHost(row?.name ?? (isOwn ? entry!.hostName : key), row, { agents, nodes }));
     count++;
     bytes += row === undefined ? 0 : JSON.stringify(row).length;
     for (; entry !== undefined && !recordsOnly; entry = entries.next().value) {
-      if (instances.length > 0 && isFull()) return { hosts, next };
-      const { node, instance } = entry;
-      instances.push(instance);
+      if (nodes.length > 0 && isFull()) return { hosts, next };
+      const { node } = entry;
+      nodes.push(node);
       count++;
-      bytes += node.dataLength + estimateHealthBytes(state.extensions.get(node.path)?.health);
+      bytes += node.data.length + estimateHealthBytes(node.extension?.health);
       next = [key, toClientPath(node.path)];
     }
     next = [key, ''];
@@ -121,18 +125,21 @@ function* readInstances(
   [key, after]: HostCursor,
   { root, name, isVisible }: HostsRequest,
   onSkip: () => void,
-): Generator<{ readonly node: NodeRecord; readonly instance: Instance }, undefined> {
+): Generator<{ readonly node: TreeNode; readonly hostName: string }, undefined> {
   const cursor = after === '' ? undefined : qualifyPath(root, after);
   const isCandidate = (path: string) =>
     (cursor === undefined || comparePaths(path, cursor) > 0) && isVisible(path);
-  const host = { root, name: key };
-  const nodes =
+  const hostRef = { root, name: key };
+  const records =
     name === ''
-      ? listRelatedInstances(state, host, isCandidate)
-      : listReachedInstances(state, host, { isCandidate, withAddress: true });
-  for (const node of nodes) {
-    const instance = decodeInstance(toTreeNode(node, state))!;
-    if (name !== '' || toHostKey(getHostName(instance)) === key) yield { node, instance };
+      ? listRelatedInstances(state, hostRef, isCandidate)
+      : listReachedInstances(state, hostRef, { isCandidate, withAddress: true });
+  for (const record of records) {
+    const node = toTreeNode(record, state);
+    const { host, address } = state.hostIndex.getLocation(root, node.path);
+    const annotations = node.extension?.health.annotations ?? {};
+    const hostName = getHostName({ annotations, host, address });
+    if (name !== '' || toHostKey(hostName) === key) yield { node, hostName };
     else onSkip();
   }
 }
@@ -172,9 +179,9 @@ export function* countAgentProblems(
 function toHost(
   name: string,
   row: HostRow | undefined,
-  { agents, instances }: Pick<Host, 'agents' | 'instances'>,
-): Host {
-  if (row?.drain === undefined) return { name, agents, instances };
+  { agents, nodes }: Pick<ListedHost, 'agents' | 'nodes'>,
+): ListedHost {
+  if (row?.drain === undefined) return { name, agents, nodes };
   const { identities: _, addresses: __, agentIds: ___, ...drain } = row.drain;
-  return { name, agents, drain, instances };
+  return { name, agents, drain, nodes };
 }
