@@ -10,7 +10,6 @@ import { ROOT } from '../common/model/path.js';
 import type { CallContext } from '../protocols/api/fault-isolation.js';
 import { type LocalClient, withLocalClient } from '../protocols/api/local-client.js';
 import type { ConfirmedRisks } from '../server/member/member-api.js';
-import { type Exposure, toExposure } from '../server/storage/member-identity.js';
 
 const RETRY_MS = 500;
 
@@ -20,8 +19,10 @@ const MOVE_RISKS: ConfirmedRisks = { losses: true, unauthenticatedPeers: true };
 interface InitialAccessOptions {
   /** SHA-256 of the secret of the token `admin`. If undefined, only owner tokens have access. */
   readonly hash: string | undefined;
-  /** True if the cluster has served only loopback, and the member is about to serve a network. */
+  /** True if the member is about to serve a network, which the cluster is not known to have done. */
   readonly isLeavingLoopback: boolean;
+  /** True if it may have, so that enforcing could cut off the clients of an upgraded cluster. */
+  readonly mayHaveServedNetwork: boolean;
   /** Returns whether this member has applied any access mode, including an explicit `open`. */
   readonly hasMode: () => boolean;
   readonly logger: Logger;
@@ -37,15 +38,16 @@ export async function initializeAccess(
   context: CallContext,
   options: InitialAccessOptions,
 ): Promise<void> {
-  const { isLeavingLoopback, hasMode, logger, signal } = options;
+  const { hash, isLeavingLoopback, mayHaveServedNetwork, hasMode, logger, signal } = options;
   if (hasMode() && !isLeavingLoopback) return;
   const { service, deps } = context;
   const principal = { identities: [LOCAL_MEMBER_IDENTITY] };
   const setMode = async (client: LocalClient): Promise<void> => {
     // A member that is only behind must not bring back a token that was rotated or revoked.
     await client.read({ type: 'stat', path: ROOT }, 'barrier');
-    const needsAdmin = service.clusterVersion < INITIAL_ENFORCEMENT_VERSION;
-    if (hasMode() || (needsAdmin && options.hash === undefined)) return;
+    const enforcesOnlyWithToken =
+      mayHaveServedNetwork || service.clusterVersion < INITIAL_ENFORCEMENT_VERSION;
+    if (hasMode() || (enforcesOnlyWithToken && hash === undefined)) return;
     await writeRules(client, options);
   };
   for (let lastMessage = ''; ;) {
@@ -62,10 +64,13 @@ export async function initializeAccess(
   }
   const { mode } = service.access;
   if (!isLeavingLoopback || mode === 'enforce') return;
+  const history = mayHaveServedNetwork
+    ? 'the data does not record whether the cluster has served other machines'
+    : 'the cluster has served only this machine';
   throw new RollcallError(
     'DENIED',
-    `the cluster has served only this machine, and its access mode is ${mode}, so other machines would get full access: ` +
-      'start it on loopback and run `rollcall access mode enforce`, or add --insecure on a trusted network',
+    `${history}, and its access mode is ${mode}, so other machines would get full access: ` +
+      'start it on loopback and run `rollcall access mode enforce`, or start it once with --insecure on a trusted network',
   );
 }
 
@@ -81,17 +86,4 @@ async function writeRules(
   if (hash !== undefined)
     await setRule('admin', { kind: 'token', roles: ['admin'], hash, expiresAt: 0 });
   await setRule('', { kind: 'mode', mode: 'enforce' });
-}
-
-/**
- * Infers the exposure of a restored directory, or of one from a release that did not record it.
- * `listen` and `peerAddress` are those of this start. A member that listens on all addresses may
- * always have advertised loopback to its peers, so only a new peer address proves a move.
- */
-export function inferExposure(
-  previousAddress: string,
-  { listen, peerAddress }: { readonly listen: string; readonly peerAddress: string },
-): Exposure {
-  const hasMoved = toExposure([peerAddress]) === 'network';
-  return toExposure(hasMoved ? [previousAddress] : [previousAddress, listen]);
 }

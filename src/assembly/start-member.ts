@@ -56,6 +56,7 @@ import { DEFAULT_TUNING, type Tuning, toMemoryTuning } from '../server/member/tu
 import { createFileDisk } from '../server/storage/file-disk.js';
 import {
   generateMemberId,
+  inferExposure,
   listPeerAddresses,
   NO_MEMBERS,
   toExposure,
@@ -72,7 +73,7 @@ import {
   createSocketTransport,
   type SocketTransport,
 } from '../server/transport/socket-transport.js';
-import { inferExposure, initializeAccess } from './initial-access.js';
+import { initializeAccess } from './initial-access.js';
 
 /**
  * Handle of a running member. `service` and `protocolServers` belong to the current boot and change
@@ -381,16 +382,22 @@ async function initializeAccessIfNeeded(
 ): Promise<void> {
   const { initialAdminHash: hash, logger } = config;
   const { isEnforcementPending, memberId, exposure: storedExposure } = storage.identity!;
-  // A member that has just joined knows only the addresses of the others.
   const previousExposure =
-    storedExposure ?? toExposure(listPeerAddresses(member.core.raft.configuration, memberId));
-  const isLeavingLoopback = previousExposure === 'loopback' && config.isInitiallyEnforced === true;
+    storedExposure === 'joining'
+      ? toExposure(listPeerAddresses(member.core.raft.configuration, memberId))
+      : storedExposure;
+  const isLeavingLoopback = previousExposure !== 'network' && config.isInitiallyEnforced === true;
+  // Only a peer address that has changed from loopback to another one proves a move.
+  const mayHaveServedNetwork =
+    previousExposure === 'unknown' &&
+    !isEnforcementPending &&
+    toExposure([describeSelf(config, memberId).peerAddress]) === 'loopback';
   if (hash !== undefined || isEnforcementPending || isLeavingLoopback) {
     const controller = new AbortController();
     const signal = AbortSignal.any([shared.signal, controller.signal]);
     const hasMode = () => member.core.tree.rbac.has(ROOT, 'mode', '');
     const context = { service: member, onFault, deps: shared.time };
-    const options = { hash, isLeavingLoopback, hasMode, logger, signal };
+    const options = { hash, isLeavingLoopback, mayHaveServedNetwork, hasMode, logger, signal };
     const failure = await Promise.race([initializeAccess(context, options), member.failed]);
     controller.abort();
     if (failure !== undefined) throw failure;
@@ -469,9 +476,8 @@ async function ensureNoDuplicateProcess(
   const { peerAddress } = describeSelf(config, id);
   // The new address replaces the only evidence of where the member has served so far.
   const isInferable = identity.clusterEpoch !== undefined && previousAddress !== undefined;
-  const addresses = { listen: config.peerListen, peerAddress };
-  const { exposure = isInferable ? inferExposure(previousAddress, addresses) : undefined } =
-    identity;
+  const exposure =
+    identity.exposure ?? (isInferable ? inferExposure([previousAddress]) : undefined);
   if (peerAddress !== previousAddress || exposure !== identity.exposure)
     await storage.writeIdentity({ ...identity, peerAddress, exposure });
 }
@@ -512,7 +518,7 @@ async function findCluster(
   await storage.writeIdentity({
     ...identity,
     ...(isEnforcementPending && { isEnforcementPending }),
-    exposure: isInitial ? toExposure(addresses) : undefined,
+    exposure: isInitial ? toExposure(addresses) : 'joining',
     clusterEpoch: cluster.clusterEpoch,
     initialConfiguration: { voters: cluster.initialMembers, learners: [] },
     version: cluster.version,

@@ -26,8 +26,16 @@ import {
   writeStoredJson,
 } from './checksummed-json-file.js';
 
-/** `loopback` means that only the member's own machine has ever been able to reach the cluster. */
-export type Exposure = 'loopback' | 'network';
+/**
+ * Whether other machines have ever been able to reach the cluster.
+ *
+ * - `loopback`: they have not.
+ * - `network`: they have.
+ * - `unknown`: the data comes from a backup or an earlier release, and its peer addresses are on
+ *   loopback. The members may nevertheless have listened on all addresses.
+ * - `joining`: the member has yet to learn it from the addresses of the others.
+ */
+export type Exposure = 'loopback' | 'network' | 'unknown' | 'joining';
 
 export interface Identity {
   readonly memberId: MemberId;
@@ -57,19 +65,24 @@ export interface Identity {
    * has applied an access mode. It serves no client meanwhile, even after a crash.
    */
   readonly isEnforcementPending?: true | undefined;
-  /** Unset until the member has joined, and in the directory of an earlier release. */
+  /** Unset until the member has a cluster, and in the directory of an earlier release. */
   readonly exposure?: Exposure | undefined;
 }
 
 const IDENTITY_FILE = 'identity.json';
 const MEMBER_ID_QUARTERS = 4;
-const EXPOSURES: readonly Exposure[] = ['loopback', 'network'];
+const EXPOSURES: readonly Exposure[] = ['loopback', 'network', 'unknown', 'joining'];
 
 export const NO_MEMBERS: Configuration = { voters: [], learners: [] };
 
 /** Returns the exposure of a cluster that has these HOST:PORT addresses. */
 export function toExposure(addresses: readonly string[]): Exposure {
   return addresses.every((address) => isLoopback(extractHost(address))) ? 'loopback' : 'network';
+}
+
+/** Returns the exposure of a cluster of which only the peer addresses are recorded. */
+export function inferExposure(peerAddresses: readonly string[]): Exposure {
+  return toExposure(peerAddresses) === 'network' ? 'network' : 'unknown';
 }
 
 export function listPeerAddresses(

@@ -17,6 +17,9 @@ const ONE_MEMBER = `--initial-members r1=${ADDRESS}:8656`;
 const toPorts = (n: number) => `--client-port ${n}8655 --peer-port ${n}8656 --http-port ${n}8657`;
 const ON_LOOPBACK = '--initial-members r1=127.0.0.1:8656';
 const ON_NETWORK = `--listen ${ADDRESS} ${ONE_MEMBER}`;
+const ON_ALL = `--listen 0.0.0.0 ${ON_LOOPBACK}`;
+const RECOVER =
+  'recover r1 --to r1 --accept-data-loss --tls-cert crt --tls-key key --tls-ca ca.crt';
 const toServeLine = (name: string, flags: string) =>
   `serve --name ${name} --data-dir ${name} --tls-cert crt --tls-key key --tls-ca ca.crt ${flags}`;
 
@@ -108,10 +111,7 @@ test('a restart, a join, a recovery and a restore keep a cluster open', async (c
   const joined = await serve('r2', `--listen ${ADDRESS} ${toPorts(2)} --join ${ADDRESS}:8656`);
   await expectOpen(joined, 28655);
   await Promise.all([restarted.kill(), joined.kill()]);
-  const tls = '--tls-cert crt --tls-key key --tls-ca ca.crt';
-  expect(await run('member', `recover r1 --to r1 --accept-data-loss ${tls}`)).not.toContain(
-    'error',
-  );
+  expect(await run('member', RECOVER)).not.toContain('error');
   const recovered = await serve('r1', flags);
   await expectOpen(recovered);
   await recovered.kill();
@@ -120,12 +120,21 @@ test('a restart, a join, a recovery and a restore keep a cluster open', async (c
   await expectOpen(await serve('r1', flags));
 });
 
+test('a member that was refused after its join is refused again when it restarts', async (context) => {
+  const { serve, locally } = await setUp(context);
+  await serve('r1', ON_LOOPBACK);
+  await locally('access mode report --timeout 1m');
+  const flags = `--listen ${ADDRESS} ${toPorts(2)} --join 127.0.0.1:8656`;
+  for (let attempt = 0; attempt < 2; attempt++)
+    await expect(serve('r2', flags)).rejects.toThrow(/is report.*--insecure/);
+});
+
 async function forgetExposure(dataDir: string) {
   const disk = createFileDisk(dataDir);
   await writeIdentity(disk, { ...(await readIdentity(disk))!, exposure: undefined });
 }
 
-test.for(['a restart', 'a wildcard address', 'an upgrade', 'a restore', 'a join'])(
+test.for(['a restart', 'a wildcard address', 'an upgrade', 'a restore', 'a recovery', 'a join'])(
   'a cluster that leaves loopback by %s denies other machines',
   async (move, context) => {
     const { dir, run, serve, visit, locally } = await setUp(context);
@@ -138,8 +147,10 @@ test.for(['a restart', 'a wildcard address', 'an upgrade', 'a restore', 'a join'
       rmSync(join(dir, 'r1'), { recursive: true });
       expect(await run('member', 'backup restore all --to r1')).not.toContain('error');
     }
+    if (move === 'a recovery') expect(await run('member', RECOVER)).not.toContain('error');
     const flags = {
-      'a wildcard address': `--listen 0.0.0.0 ${ON_LOOPBACK}`,
+      'a wildcard address': ON_ALL,
+      'a recovery': ON_ALL,
       'a join': `--listen ${ADDRESS} ${toPorts(2)} --join 127.0.0.1:8656`,
     }[move];
     const [name, port] = move === 'a join' ? ['r2', 28655] : ['r1', 8655];
@@ -163,18 +174,47 @@ test('a cluster that was set to report on loopback leaves it only with --insecur
   expect(await visit('access mode')).toMatch(/^report/);
 });
 
-test('a cluster that has served the network stays open after a start on loopback, and after an upgrade', async (context) => {
-  const { dir, serve, visit } = await setUp(context);
-  const onAll = `--listen 0.0.0.0 ${ON_LOOPBACK}`;
-  for (const flags of [ON_LOOPBACK, `${onAll} --insecure`, ON_LOOPBACK])
-    await (await serve('r1', flags)).kill();
-  for (const flags of [onAll, onAll]) {
+test('a cluster that has served the network stays open after a start on loopback, a recovery and an upgrade', async (context) => {
+  const { dir, run, serve, visit } = await setUp(context);
+  const expectOpen = async (flags: string) => {
     const member = await serve('r1', flags);
     expect(await visit('access mode')).toMatch(/^open/);
     await member.kill();
-    await forgetExposure(join(dir, 'r1'));
-  }
+  };
+  for (const flags of [ON_LOOPBACK, `${ON_ALL} --insecure`, ON_LOOPBACK])
+    await (await serve('r1', flags)).kill();
+  await expectOpen(ON_ALL);
+  expect(await run('member', RECOVER)).not.toContain('error');
+  await expectOpen(ON_ALL);
+  await forgetExposure(join(dir, 'r1'));
+  await expectOpen(`${ON_ALL} --insecure`);
+  await expectOpen(ON_ALL);
 });
+
+test.for(['an upgrade', 'a restore'])(
+  'after %s, an open cluster with a loopback peer address serves all addresses only once it is enforced',
+  async (move, context) => {
+    const { dir, run, serve, visit, locally } = await setUp(context);
+    const local = await serve('r1', ON_LOOPBACK);
+    expect(await locally('tree set /secret private --create --timeout 1m')).not.toContain('error');
+    expect(await locally('backup save all')).not.toContain('error');
+    await local.kill();
+    if (move === 'an upgrade') await forgetExposure(join(dir, 'r1'));
+    else {
+      rmSync(join(dir, 'r1'), { recursive: true });
+      expect(await run('member', 'backup restore all --to r1')).not.toContain('error');
+    }
+    for (let attempt = 0; attempt < 2; attempt++)
+      await expect(serve('r1', ON_ALL)).rejects.toThrow(/does not record whether.*--insecure/);
+    const again = await serve('r1', ON_LOOPBACK);
+    await locally('access token create ann --role admin --timeout 1m');
+    expect(await locally('access mode enforce --token-file r1/owner.token')).toMatch(/^enforce/);
+    await again.kill();
+    await forgetExposure(join(dir, 'r1'));
+    await serve('r1', ON_ALL);
+    expect(await visit('tree get /secret')).toContain('DENIED');
+  },
+);
 
 test('enforcing lists the rules that were set without authentication, in all namespaces', async (context) => {
   const { dir, serve, visit, asOwner } = await setUp(context);

@@ -18,10 +18,11 @@ import type { Tree } from '../../state/state-machine.js';
 import { StoredDigest } from '../../state/stored-digest.js';
 import type { CheckpointStore } from '../../storage/checkpoint-store.js';
 import {
+  type Exposure,
   generateMemberId,
   type Identity,
+  inferExposure,
   listPeerAddresses,
-  toExposure,
 } from '../../storage/member-identity.js';
 import { createCryptoRandom, openStorage } from '../../storage/open-storage.js';
 import { RESTORE_BATCH_BYTES } from '../limits.js';
@@ -53,7 +54,7 @@ const REASON_LENGTH_MAX = 250;
 
 export async function writeRecoveredDataDir(
   directory: string,
-  { summary, opened }: Survivor,
+  { summary, opened, exposure }: Survivor,
   { tree, time }: ReplayedState,
   { clusterEpoch, index, actor, nowMs }: NewEpochOptions,
 ): Promise<void> {
@@ -71,7 +72,8 @@ export async function writeRecoveredDataDir(
   tree.reconfigure(singleMemberConfig, { revision: index, term: last.term, time: nowMs });
   const snapshot = { index, term: last.term, configuration: singleMemberConfig };
   await saveChanges(opened.checkpoints, tree, { snapshot, time, digest: tree.digest() });
-  await initializeEpoch(directory, { clusterEpoch, self }, (await opened.checkpoints.load())!);
+  const stored = (await opened.checkpoints.load())!;
+  await initializeEpoch(directory, { clusterEpoch, self, exposure }, stored);
 }
 
 /**
@@ -142,27 +144,32 @@ export async function saveChanges(
   await checkpoints.save({ ...meta, formatVersion: tree.version }, changes);
 }
 
+interface EpochIdentity {
+  readonly clusterEpoch: ClusterEpoch;
+  readonly self: ConfiguredMember;
+  /** If undefined, it is inferred from the peer addresses of the stored state. */
+  readonly exposure?: Exposure | undefined;
+}
+
 /**
  * Creates a data directory from a stored state. `advanceState` may modify and save the state, and
  * returns the snapshot that the new log follows.
  */
 export async function initializeEpoch(
   directory: string,
-  { clusterEpoch, self }: { readonly clusterEpoch: ClusterEpoch; readonly self: ConfiguredMember },
+  { clusterEpoch, self, exposure }: EpochIdentity,
   stored: StoredState,
   advanceState: (checkpoints: CheckpointStore) => Promise<SnapshotMeta> = async () =>
     stored.meta.snapshot,
 ): Promise<void> {
   const initialConfiguration = { voters: [self], learners: [] };
-  // The address of `self` may be a placeholder, which must not pass for that of a local cluster.
-  const exposure = toExposure(listPeerAddresses(stored.meta.snapshot.configuration));
   const identity: Identity = {
     memberId: self.id,
     clusterEpoch,
     initialConfiguration,
     boot: 1,
     name: self.name,
-    ...(exposure === 'network' && { exposure }),
+    exposure: exposure ?? inferExposure(listPeerAddresses(stored.meta.snapshot.configuration)),
   };
   const storage = await openStorage(directory);
   try {

@@ -90,7 +90,9 @@ export async function openSurvivor(dir: string, copyDir: string, isLocked = fals
     const { name = dir, memberId, clusterEpoch, endedBy } = identity;
     const identityFields = { directory: dir, name, memberId, clusterEpoch, endedBy };
     const summary: DataDirSummary = { ...identityFields, ...describeLog(opened) };
-    return { summary, opened, close };
+    // The recovered member has no others from which it could learn the exposure.
+    const exposure = identity.exposure === 'joining' ? 'unknown' : identity.exposure;
+    return { summary, opened, exposure, close };
   } catch (error) {
     await close();
     throw error;
