@@ -4,6 +4,7 @@
  */
 
 import type { CatalogState, ServiceState } from '../../../common/catalog/catalog-reader.js';
+import { memoizeWeak } from '../../../common/lib/collections/memoize.js';
 import type { Clock } from '../../../common/lib/environment.js';
 import type { SliceTime } from '../../../common/lib/time/time-slicing.js';
 import { ignoreErrorCodes, RollcallError } from '../../../common/model/errors.js';
@@ -11,7 +12,7 @@ import { LOCAL_REGION } from '../../../common/model/regions.js';
 import type { Method, Outgoing } from '../../../common/rpc/message-types.js';
 import { toPlainMessage } from '../../../common/rpc/protobuf-schema.js';
 import { services } from '../../../common/rpc/service-definitions.js';
-import type { MemberApi } from '../../../server/member/member-api.js';
+import type { AccessChecker, MemberApi } from '../../../server/member/member-api.js';
 import type { Query, QueryResult } from '../../../server/member/read-query-types.js';
 import { measureData, partCache } from '../../api/cache/response-cache.js';
 import { withLocalClient } from '../../api/local-client.js';
@@ -43,6 +44,18 @@ const MEMBER_TIMEOUT_MS = 1_000;
 const CACHE_MAX_AGE_MS = 5_000;
 
 type Known<Type> = QueryResult & { readonly type: Type };
+
+const getVersionToken = memoizeWeak((_rulesVersion: object) =>
+  memoizeWeak((_aclVersion: object) => ({})),
+);
+
+/**
+ * Returns an object whose identity changes with every access rule and every ACL. Whatever was cached
+ * under another one may contain what its viewer may no longer see.
+ */
+export function getAccessVersion({ rulesVersion, aclVersion }: AccessChecker): object {
+  return getVersionToken(rulesVersion)(aclVersion);
+}
 
 export class ViewDataSource {
   readonly service: MemberApi;
@@ -162,7 +175,7 @@ export class ViewDataSource {
 
   /** Returns the cached result of an expensive `load`, which may be a few seconds old. */
   cached<Result>(key: string, load: () => Promise<Result>): Promise<Result> {
-    return this.#cache.cached(key, CACHE_MAX_AGE_MS, load);
+    return this.#cache.cached(key, getAccessVersion(this.service.access), load);
   }
 }
 
@@ -178,6 +191,7 @@ const START_TOLERANCE_MS = 1_000;
 const CONDITION_EXPIRY_MS = 10_000;
 
 interface CacheEntry {
+  readonly accessVersion: object;
   requestedAtMs: number;
   result: Promise<unknown>;
 }
@@ -222,16 +236,17 @@ export class ViewDataCache {
   }
 
   /**
-   * Returns the cached result for `key`. Calls `load` if there is none or it is older than
-   * `ageMsMax`.
+   * Returns the cached result for `key`, and calls `load` if there is none or it is old. A result from
+   * another `accessVersion` is never returned.
    */
-  cached<Result>(key: string, ageMsMax: number, load: () => Promise<Result>): Promise<Result> {
+  cached<Result>(key: string, accessVersion: object, load: () => Promise<Result>): Promise<Result> {
     const nowMs = this.#clock.nowMs();
-    const existingEntry = partCache.get<CacheEntry>(this, key);
-    if (existingEntry !== undefined && nowMs - existingEntry.requestedAtMs < ageMsMax)
+    const storedEntry = partCache.get<CacheEntry>(this, key);
+    const existingEntry = storedEntry?.accessVersion === accessVersion ? storedEntry : undefined;
+    if (existingEntry !== undefined && nowMs - existingEntry.requestedAtMs < CACHE_MAX_AGE_MS)
       return existingEntry.result as Promise<Result>;
     const pendingLoad = load();
-    const entry = existingEntry ?? { requestedAtMs: nowMs, result: pendingLoad };
+    const entry = existingEntry ?? { accessVersion, requestedAtMs: nowMs, result: pendingLoad };
     entry.requestedAtMs = nowMs;
     if (existingEntry === undefined) partCache.set(this, key, entry, 0);
     pendingLoad.then(

@@ -19,7 +19,13 @@ import {
   UI_VIEW_IDLE_MS,
 } from '../limits.js';
 import { buildClusterView } from './cluster-view.js';
-import { ViewDataCache, ViewDataSource, type ViewDeps, type Viewer } from './data-source.js';
+import {
+  getAccessVersion,
+  ViewDataCache,
+  ViewDataSource,
+  type ViewDeps,
+  type Viewer,
+} from './data-source.js';
 import { buildEventsView } from './events-view.js';
 import { buildHostsView, buildHostView } from './host-views.js';
 import { buildOverview } from './overview.js';
@@ -29,7 +35,7 @@ import { buildSearchView } from './search-view.js';
 import { buildServiceView } from './service-detail-view.js';
 import { buildServicesView } from './service-list-view.js';
 import { buildNodeView } from './tree-node-view.js';
-import { buildViewMetadata, hashGrants } from './view-metadata.js';
+import { buildViewMetadata } from './view-metadata.js';
 
 type ViewBuilder = (source: ViewDataSource, query: Query) => Promise<object>;
 
@@ -106,9 +112,7 @@ export class ViewCache {
 
   #getEntry(request: ViewRequest): CachedView {
     const { name, query, viewer, quotaKey } = request;
-    // A viewer whose role was narrowed must not get what was built before.
-    const grantsHash = hashGrants(this.#deps.context.service, viewer);
-    const viewerKey = JSON.stringify([viewer.isLocalClient, viewer.principal, grantsHash]);
+    const viewerKey = JSON.stringify([viewer.isLocalClient, viewer.principal]);
     const key = JSON.stringify([viewerKey, name, Object.entries(query).sort()]);
     const existingEntry = this.#entries.get(key);
     if (existingEntry !== undefined) return existingEntry;
@@ -192,6 +196,8 @@ class CachedView {
   #previousCpuMs = 0;
   /** The fingerprint of the inputs of the last build. */
   #inputFingerprint = '';
+  /** The access rules and ACLs with which the last build began. */
+  #accessVersion: object | undefined;
   #cancelTimer: Cancel | undefined;
 
   constructor(options: CachedViewOptions) {
@@ -209,6 +215,11 @@ class CachedView {
   }
 
   get(): Promise<BuiltView> {
+    if (this.#accessVersion !== getAccessVersion(this.#options.deps.context.service.access)) {
+      // A build that is in progress may also show too much.
+      const rebuild = () => this.#rebuild();
+      return this.#pendingBuild?.then(rebuild, rebuild) ?? rebuild();
+    }
     return this.#ageMs >= this.#pauseMs ? this.#rebuild() : this.#getLatest();
   }
 
@@ -300,6 +311,7 @@ class CachedView {
     this.#builtAtMs = deps.context.deps.nowMs();
     const cpuBefore = process.cpuUsage();
     this.#inputFingerprint = this.#computeFingerprint();
+    this.#accessVersion = getAccessVersion(deps.context.service.access);
     const source = new ViewDataSource(deps, request.viewer, dataCache);
     const view = await VIEW_BUILDERS[request.name](source, request.query);
     const builtView = serializeView(buildViewMetadata(source, getSubjectPath(request)), view);

@@ -14,7 +14,7 @@ import {
 } from '../../../common/model/namespace.js';
 import type { ViewMetadata } from '../../../common/model/ui-views.js';
 import { getLeaderlessSince } from './cluster-view.js';
-import type { ViewDataSource, Viewer } from './data-source.js';
+import type { ViewDataSource } from './data-source.js';
 
 /** Builds a view's metadata. `subject` is the path of the node that the view shows. */
 export function buildViewMetadata(source: ViewDataSource, subject: string): ViewMetadata {
@@ -42,7 +42,7 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     leaderlessSince: getLeaderlessSince(source),
     actor: findActorIdentity(identities) ?? '',
     roles: [...new Set(grants.map(({ role }) => role))].sort(),
-    grantsHash: hashGrants(service, source.viewer),
+    grantsHash: hash('sha256', JSON.stringify(grants), 'base64url').slice(0, 12),
     may: {
       operate: isAllowed(source, 'operate', subject),
       write: isAllowed(source, 'write', subject),
@@ -51,13 +51,6 @@ export function buildViewMetadata(source: ViewDataSource, subject: string): View
     ...(hidesServices && { hidesServices }),
     isOpen: accessMode !== 'enforce',
   };
-}
-
-/** Returns a text that changes whenever the access rules give the viewer other permissions. */
-export function hashGrants({ access }: ViewDataSource['service'], { principal }: Viewer): string {
-  if (access.mode !== 'enforce') return '';
-  const grants = access.listGrants(principal.identities, resolveNamespaceRoot(principal));
-  return hash('sha256', JSON.stringify(grants), 'base64url').slice(0, 12);
 }
 
 /**

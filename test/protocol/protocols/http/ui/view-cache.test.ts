@@ -129,27 +129,44 @@ test('a client that requests hundreds of different views gets OVERLOADED, while 
   close();
 });
 
-test('a cached view is not served once the role of its viewer has been narrowed', async () => {
+async function setUpSecret() {
   const secured = await HttpHarness.start();
   onTestFinished(() => secured.stop());
   const { harness } = secured;
-  const token = (await harness.readDataFile('owner.token')).trim();
-  await using admin = connect(harness.address, { token });
+  const admin = connect(harness.address, {
+    token: (await harness.readDataFile('owner.token')).trim(),
+  });
+  onTestFinished(() => admin.close());
   const { access } = admin.admin;
-  await admin.create('/secret', 'HUNTER2');
+  await admin.create('/config/secret', 'HUNTER2', { parents: true });
   await access.createToken('root', { roles: ['admin'] });
-  await access.setRole('reader', ['read /secret']);
+  await access.setRole('reader', ['read /config']);
   await access.createToken('cy', { roles: ['reader'] });
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });
   const { deps: parts, close } = createApi(createProtocolContext(harness.member.service));
   const deps = { ...createEnvironment(systemTime), nowMs: () => 0 };
   const viewCache = new ViewCache({ ...parts, context: { ...parts.context, deps } });
+  onTestFinished(() => {
+    viewCache.close();
+    close();
+  });
   const viewer = { principal: { identities: ['token:cy'], namespace: '' }, isLocalClient: true };
-  const read = () =>
-    viewCache.get({ name: 'tree', query: { path: '/secret' }, viewer, quotaKey: 'cy' });
-  expect((await read()).text).toContain('HUNTER2');
-  await access.setRole('reader', ['read /config']);
-  expect((await read()).text).not.toContain('HUNTER2');
-  viewCache.close();
-  close();
-});
+  const read = async (query: ViewRequest['query']) =>
+    (await viewCache.get({ name: 'tree', query, viewer, quotaKey: 'cy' })).text;
+  return { admin, read };
+}
+
+test.for(['role', 'ACL'])(
+  'neither a cached view nor a cached search shows a node that a new %s hides',
+  async (kind) => {
+    const { admin, read } = await setUpSecret();
+    const readValue = () => read({ path: '/config/secret' });
+    const search = () => read({ path: '/config', find: 'hunter' });
+    expect(await readValue()).toContain('HUNTER2');
+    expect(await search()).toContain('/config/secret');
+    if (kind === 'role') await admin.admin.access.setRole('reader', ['read /other']);
+    else await admin.setAcl('/config/secret', [{ scheme: 'ip', id: '192.0.2.1', permissions: 31 }]);
+    expect(await readValue()).not.toContain('HUNTER2');
+    expect(await search()).not.toContain('/config/secret');
+  },
+);
