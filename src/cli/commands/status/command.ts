@@ -65,6 +65,9 @@ import {
   REACHABLE_COLUMN,
   USAGE_COLUMNS,
 } from './member-columns.js';
+import { describeScope, readScope, type StatusScope } from './scope.js';
+
+type ScopedStatus = ServicesStatus & { readonly scope?: StatusScope | undefined };
 
 interface StatusFlags {
   readonly output: Output;
@@ -94,7 +97,11 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
     ? await waitUntilSafeToRestart(client, timeout)
     : await readClusterStatus(client);
   const { reference, members } = clusterStatus;
-  const services = await readServicesStatus(client, reference.hasQuorum);
+  const [servicesStatus, scope] = await Promise.all([
+    readServicesStatus(client, reference.hasQuorum),
+    reference.hasQuorum ? readScope(client).catch(() => undefined) : undefined,
+  ]);
+  const services = { ...servicesStatus, scope };
   if (isDataFormat(output)) await printObject(toStatusJson(clusterStatus, services), output);
   else printStatus(clusterStatus, services, output === 'wide');
   for (const row of members) {
@@ -129,6 +136,7 @@ export async function runStatus(client: Client, flags: StatusFlags): Promise<voi
 export function toStatusJson(
   { reference, members: memberViews }: ClusterStatus,
   {
+    scope,
     unhealthy,
     rollouts,
     versions,
@@ -138,7 +146,7 @@ export function toStatusJson(
     pinned,
     cutOffReaders,
     unservedGroups,
-  }: ServicesStatus,
+  }: ScopedStatus,
 ): object {
   const { endpoint, leader, ...otherFields } = reference;
   const members = memberViews.map((row) => ({
@@ -153,6 +161,7 @@ export function toStatusJson(
     leader: leader ?? null,
     endpoint,
     members,
+    scope: scope ?? null,
     unhealthy: rows,
     registeredIntoDrain: registeredIntoDrain ?? null,
     superseded: superseded ?? null,
@@ -168,6 +177,7 @@ export function toStatusJson(
 function printStatus(
   { reference, members }: ClusterStatus,
   {
+    scope,
     servicesError,
     unhealthy = [],
     rollouts = [],
@@ -178,12 +188,14 @@ function printStatus(
     pinned,
     cutOffReaders = [],
     unservedGroups = [],
-  }: ServicesStatus,
+  }: ScopedStatus,
   isWide: boolean,
 ): void {
   printLine(`quorum      ${describeQuorum({ reference, members })}`);
   printLine(`failures    ${describeFailures(reference, members)}`);
   // Otherwise the absence of the next lines would say that all services are healthy.
+  const scopeText = scope && describeScope(scope);
+  if (scopeText) printLine(`scope       ${printable(scopeText)}`);
   if (servicesError !== undefined) printLine(`unhealthy   unknown: ${printable(servicesError)}`);
   for (const [i, line] of describeUnhealthy(unhealthy).entries())
     printLine(`${i === 0 ? 'unhealthy' : '         '}   ${paint('red', line)}`);
