@@ -1,12 +1,15 @@
 /** What the registry needs from its host. The simulator replaces it with a host in memory. */
 
-import { readdir, readFile, rm, stat, utimes } from 'node:fs/promises';
+import { readdir, readFile, stat, utimes } from 'node:fs/promises';
 import { uptime } from 'node:os';
-import { dirname } from 'node:path';
 import { CHECK_TIMERS, type Check, type CheckTimers } from '../../common/health/check-loop.js';
 import { isDefaultTarget, type ProbeMemory } from '../../common/health/default-probe.js';
 import type { Random } from '../../common/lib/environment.js';
-import { renamePath, syncDirectory, writeFileAtomic } from '../../common/lib/fs/atomic-write.js';
+import {
+  removeFileDurably,
+  renamePath,
+  writeFileAtomic,
+} from '../../common/lib/fs/atomic-write.js';
 import {
   makeDirectory,
   PRIVATE_DIR_MODE,
@@ -58,7 +61,7 @@ export const systemRegistryDeps: RegistryDeps = {
     list: (directory) => makeDirectory(directory, PRIVATE_DIR_MODE).then(() => readdir(directory)),
     read: (path) => readFile(path, 'utf8'),
     write: (path, text) => writeFileAtomic(path, PRIVATE_FILE_MODE, (file) => file.writeFile(text)),
-    remove: (path) => rm(path, { force: true }).then(() => syncDirectory(dirname(path))),
+    remove: removeFileDurably,
     rename: renamePath,
     readModifiedMs: async (path) => (await stat(path)).mtimeMs,
     setModifiedMs: (path, timeMs) => utimes(path, new Date(timeMs), new Date(timeMs)),

@@ -1,5 +1,6 @@
 /** Runs the agent for `rollcall agent`: prints one line when it is ready, and handles signals. */
 
+import { join } from 'node:path';
 import { Agent, type AgentOptions } from '../../../agent/agent.js';
 import { createRepeatSignalDetector, SHUTDOWN_SIGNALS } from '../../../client/lifecycle/signals.js';
 import {
@@ -53,7 +54,26 @@ export async function runAgent(
   }
 }
 
+/** Throws if Node.js's `--permission` would keep the agent from storing its state. */
+function checkPermissions(dataDir: string): void {
+  const { permission } = process;
+  if (permission === undefined) return;
+  const files = join(dataDir, '*');
+  const missing = [
+    !permission.has('fs.read', files) && `--allow-fs-read=${files}`,
+    !permission.has('fs.write', files) && `--allow-fs-write=${files}`,
+    // LevelDB's native module locks the directory.
+    !permission.has('addon') && '--allow-addons',
+  ].filter(Boolean);
+  if (missing.length === 0) return;
+  throw new Failure(
+    `under --permission, the agent cannot store its state in ${dataDir}`,
+    `start Node.js with ${missing.join(' ')}`,
+  );
+}
+
 async function openDataDir(dataDir: string) {
+  checkPermissions(dataDir);
   try {
     await makeDirectory(dataDir, PRIVATE_DIR_MODE);
     await restrictToOwner(dataDir);

@@ -22,7 +22,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const TEMP_SUFFIX_BYTES = 6;
 /** The errors for an owner that this process may not set, or that its user namespace lacks. */
-const CHOWN_REJECTIONS = ['EPERM', 'EINVAL', 'ENOTSUP'];
+const CHOWN_REJECTIONS = ['EPERM', 'EINVAL', 'ENOTSUP', 'ERR_ACCESS_DENIED'];
+/**
+ * Node.js's `--permission` forbids `fsync`. Files are then opened with O_SYNC, which has the same
+ * effect. Directories cannot be synced, so a power failure may bring back the old file.
+ */
+const MAY_SYNC = process.permission === undefined;
+const NEW_FILE_FLAGS =
+  constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | (MAY_SYNC ? 0 : constants.O_SYNC);
 const IS_WINDOWS = process.platform === 'win32';
 /** The errors with which Windows reports that a file is open in another process. */
 const SHARING_VIOLATIONS = ['EPERM', 'EACCES', 'EBUSY'];
@@ -47,12 +54,18 @@ export async function writeFileAtomic<T>(
   try {
     const result = await writeNewFile(tempPath, { mode, ownerStats: existingStats }, write);
     await renamePath(tempPath, target);
-    await syncDirectory(dirname(target));
+    if (MAY_SYNC) await syncDirectory(dirname(target));
     return result;
   } catch (error) {
     await rm(tempPath, { force: true }).catch(() => {});
     throw error;
   }
+}
+
+/** Removes a file, if it exists, as durably as `writeFileAtomic` writes one. */
+export async function removeFileDurably(path: string): Promise<void> {
+  await rm(path, { force: true });
+  if (MAY_SYNC) await syncDirectory(dirname(path));
 }
 
 /**
@@ -85,11 +98,11 @@ async function writeNewFile<T>(
   { mode, ownerStats }: { readonly mode: number; readonly ownerStats: Stats | undefined },
   write: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
-  const file = await open(path, 'wx', mode);
+  const file = await open(path, NEW_FILE_FLAGS, mode);
   try {
     if (ownerStats !== undefined) await copyOwner(file, ownerStats);
     const result = await write(file);
-    await file.sync();
+    if (MAY_SYNC) await file.sync();
     return result;
   } finally {
     await file.close();
