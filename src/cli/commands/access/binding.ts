@@ -104,7 +104,7 @@ async function writeRoles(
       `${identity} would lose the role ${lost}`,
       `keep it with ${inlineCommand`rollcall access grant ${identity} ${roles} --add`}, or take it away with --replace`,
     );
-  await previewChange(client, { kind: 'holder', name: identity, roles });
+  const staticInstances = await previewChange(client, { kind: 'holder', name: identity, roles });
   const changeOptions = { ...toChangeOptions(options), expectedRoles: held };
   const assignRoles = () => client.admin.access.setRoles(identity, roles, changeOptions);
   const revision = await withUnknownRoleHint(client, roles, assignRoles).catch(async (error) => {
@@ -114,6 +114,7 @@ async function writeRoles(
   });
   const loss = lost && ` and no longer ${lost}`;
   printText(`${identity} has role ${roles.join(', ')}${loss}, revision ${revision}`);
+  noteStaticInstances(staticInstances);
 }
 
 async function checkIssuerName({ admin: { access } }: Client, identity: string): Promise<void> {

@@ -39,10 +39,10 @@ export async function previewChange(client: Client, change: RuleChange): Promise
   return staticInstances;
 }
 
-/** Lists what a revoked token may have left behind. */
+/** Lists what a token may have left behind with the roles that it has just lost. */
 export function noteStaticInstances(instances: NameSample): void {
   noteNames(
-    'these static instances stay registered, and the token could create or change them; after a leak, check them with `rollcall instances`:',
+    "these static instances stay registered, and the token's roles let it create or change them until now; after a leak, check them with `rollcall instances`:",
     instances,
   );
 }

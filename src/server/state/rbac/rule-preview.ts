@@ -11,8 +11,20 @@ import {
   toNamespaceRoot,
 } from '../../../common/model/namespace.js';
 import { lastPathSegment, ROOT } from '../../../common/model/path.js';
-import { getTokenPrefix, resolveRule, resolveRuleRemoval } from '../commands/rbac-rules.js';
-import { isInstance, iterateChildren, iterateInstances, type NodeRecord } from '../node-table.js';
+import {
+  getTokenPrefix,
+  parseLocalTokenName,
+  resolveRule,
+  resolveRuleRemoval,
+} from '../commands/rbac-rules.js';
+import {
+  isInstance,
+  isVacant,
+  iterateChildren,
+  iterateInstances,
+  type NodeRecord,
+} from '../node-table.js';
+import { HASH_PATH } from '../queues/recipes.js';
 import type { SessionRecord } from '../sessions.js';
 import type { TreeState } from '../state-tables.js';
 import type { RbacPolicy } from './policy.js';
@@ -51,7 +63,7 @@ export interface RulePreview {
   readonly losses: readonly ServiceImpact[];
   /** The locks, semaphores, elections and groups that a client is in and could no longer use. */
   readonly locks: NameSample;
-  /** If the rule is a token, the static instances that it can have registered. They stay. */
+  /** The static instances that a token, or its old secret, could change until now. They stay. */
   readonly staticInstances: NameSample;
 }
 
@@ -61,7 +73,7 @@ export function previewRule(state: TreeState, root: string, change: RuleChange):
   return {
     losses: listDeregistrations(state, root, newPolicy),
     locks: toSample(iterateLostLocks(state, root, newPolicy)),
-    staticInstances: toSample(iterateStaticInstances(state, root, change)),
+    staticInstances: toSample(iterateStaticInstances(state, root, { change, newPolicy })),
   };
 }
 
@@ -76,28 +88,65 @@ function toSample(names: Iterable<string>): NameSample {
  */
 function* iterateLostLocks(state: TreeState, root: string, policy: RbacPolicy): Iterable<string> {
   if (policy.mode !== 'enforce') return;
+  const narrowedByRoot = new Map<string, readonly string[]>();
   for (const session of state.sessions.values()) {
-    if (root !== ROOT && toNamespaceRoot(session.namespace) !== root) continue;
-    // A Consul session records only its owner.
-    const owner = state.lockSessions.get(session.id)?.owner;
-    const identities = owner ? [owner] : session.identities;
-    for (const path of iterateLocks(session, state))
-      if (canUseLock(identities, path, state.rbac) && !canUseLock(identities, path, policy))
+    const sessionRoot = toNamespaceRoot(session.namespace);
+    if (root !== ROOT && sessionRoot !== root) continue;
+    const identities = listKnownIdentities(session, state);
+    for (const path of iterateLocks(session, state)) {
+      const isLost = (candidate: readonly string[]) =>
+        canUseLock(candidate, path, state.rbac) && !canUseLock(candidate, path, policy);
+      if (!session.isLockSession || canUseLock(identities, path, state.rbac)) {
+        if (isLost(identities)) yield formatLockName(path);
+        continue;
+      }
+      // The client has the lock through an identity that is not recorded, so it may be any.
+      const subjects = narrowedByRoot.getOrInsertComputed(sessionRoot, () =>
+        listNarrowedSubjects(state.rbac, policy, sessionRoot),
+      );
+      const losesToken = !isRevoked(identities, state.rbac) && isRevoked(identities, policy);
+      if (losesToken || subjects.some((subject) => isLost([...identities, subject])))
         yield formatLockName(path);
+    }
   }
+}
+
+/** A Consul session records only one identity of its client, and none of the groups of a JWT. */
+function listKnownIdentities(session: SessionRecord, state: TreeState): readonly string[] {
+  if (!session.isLockSession) return session.identities;
+  return [state.lockSessions.get(session.id)?.owner || session.quotaKey].filter(Boolean);
+}
+
+/** Returns the subjects of the role bindings that have a grant before a change, but not after it. */
+function listNarrowedSubjects(before: RbacPolicy, after: RbacPolicy, root: string): string[] {
+  const listGrants = (policy: RbacPolicy, subject: string) =>
+    new Set(policy.listGrants([subject], root).map(({ text }) => text));
+  return before
+    .rules(root)
+    .flatMap(({ name, rule }) => (rule.kind === 'holder' ? name : []))
+    .filter((subject) => !listGrants(before, subject).isSubsetOf(listGrants(after, subject)));
 }
 
 function* iterateLocks(session: SessionRecord, { keys }: TreeState): Iterable<string> {
   if (session.isLockSession) yield* keys.pathsOf(session.id);
   for (const node of session.ephemerals)
-    if (!isInstance(node) && SEQUENCE_SUFFIX.test(node.path)) yield node.parent!.path;
+    if (!isInstance(node) && isContenderPath(node.path)) yield node.parent!.path;
+}
+
+/** The permits of kazoo's semaphore are the only contenders without a sequence number. */
+function isContenderPath(path: string): boolean {
+  return SEQUENCE_SUFFIX.test(path) || HASH_PATH.test(path);
 }
 
 function canUseLock(identities: readonly string[], path: string, policy: RbacPolicy): boolean {
   if (policy.mode !== 'enforce') return true;
   // The client of a removed token cannot connect, whatever its other identities allow.
-  if (hasInvalidToken({ identities, revision: Infinity }, policy, BEFORE_ANY_EXPIRY)) return false;
+  if (isRevoked(identities, policy)) return false;
   return policy.isAllowed(identities, 'read', path) && policy.isAllowed(identities, 'write', path);
+}
+
+function isRevoked(identities: readonly string[], policy: RbacPolicy): boolean {
+  return hasInvalidToken({ identities, revision: Infinity }, policy, BEFORE_ANY_EXPIRY);
 }
 
 function formatLockName(path: string): string {
@@ -106,30 +155,36 @@ function formatLockName(path: string): string {
 }
 
 /**
- * A static instance has no owner, and any operator of its service can change its address. So all
- * those count that the token may change.
+ * A static instance records no author, and any operator of its service can change its address. So all
+ * those count that a token's secret may change now, and no longer after the change.
  */
 function* iterateStaticInstances(
   state: TreeState,
   root: string,
-  change: RuleChange,
+  { change, newPolicy }: { readonly change: RuleChange; readonly newPolicy: RbacPolicy },
 ): Iterable<string> {
-  const { ruleKind, name } =
-    change.kind === 'removeRule'
-      ? resolveRuleRemoval(change, root)
-      : { ruleKind: change.rule.kind, name: change.name };
-  if (ruleKind !== 'token') return;
-  const identities = [`${getTokenPrefix(root)}${name}`];
+  const token = findChangedToken(change, root);
+  if (token === undefined) return;
+  const identities = [`${getTokenPrefix(root)}${token}`];
+  const keepsSecret = change.kind === 'setRule' && change.rule.kind === 'holder';
   const { nodes, rbac, extensions } = state;
-  const mayChange = ({ path }: NodeRecord) =>
-    rbac.isAllowed(identities, 'operate', path) || rbac.isAllowed(identities, 'write', path);
+  const mayChange = (policy: RbacPolicy, path: string) =>
+    policy.isAllowed(identities, 'operate', path) || policy.isAllowed(identities, 'write', path);
   for (const other of listAffectedRoots(state, root))
     for (const service of iterateChildren(nodes.get(qualifyPath(other, SERVICES_ROOT))))
       for (const node of iterateInstances(service)) {
-        const isStatic = node.owner === NO_SESSION && !extensions.get(node.path)?.owner;
-        if (isStatic && mayChange(node))
-          yield `${formatServiceName(service)}/${lastPathSegment(node.path)}`;
+        const { path, owner } = node;
+        if (owner !== NO_SESSION || extensions.get(path)?.owner || isVacant(node)) continue;
+        if (mayChange(rbac, path) && !(keepsSecret && mayChange(newPolicy, path)))
+          yield `${formatServiceName(service)}/${lastPathSegment(path)}`;
       }
+}
+
+/** Returns the name of the token whose secret or roles a change replaces or removes. */
+function findChangedToken(change: RuleChange, root: string): string | undefined {
+  const kind = change.kind === 'removeRule' ? change.ruleKind : change.rule.kind;
+  if (kind === 'token') return change.name;
+  return kind === 'holder' ? parseLocalTokenName(change.name, root) : undefined;
 }
 
 function listAffectedRoots({ nodes }: TreeState, root: string): string[] {

@@ -96,3 +96,25 @@ test('revoking a token lists the static instances that it could change', async (
   await revokeToken(admin, 'ci', {});
   expect(takeListed()).toEqual(['db/a']);
 });
+
+test('taking a role from a token lists the static instances that it could change until then', async () => {
+  const { admin, access, takeOutput } = await setUp();
+  for (const service of ['db', 'cache']) {
+    await access.setRole(service, [`operate ${service}`]);
+    await admin.register(service, { address: '10.0.0.1', port: 1 }, { id: 'a', static: true });
+  }
+  await admin.create('/services/db/notes', 'not an instance');
+  await access.createToken('ci', { roles: ['db', 'cache'] });
+  await grantRoles(admin, { identity: 'token:ci', roles: ['cache'], replace: true });
+  expect(takeOutput().match(/\b(db|cache)\/\w+/g)).toEqual(['db/a']);
+});
+
+test("a change that takes a permit of kazoo's semaphore from its client needs --force", async () => {
+  const { admin, worker } = await setUp();
+  const session = await worker.session();
+  await session.create(`/locks/jobs/pool/${'ab'.repeat(16)}`, '', {
+    kind: 'ephemeral',
+    parents: true,
+  });
+  await expect(revokeToken(admin, 'jobs', {})).rejects.toEqual(errorWith('CONFIRMATION_REQUIRED'));
+});
