@@ -265,6 +265,7 @@ describe('tree remove', () => {
     expect(err.split('\n')[0]).toMatchInlineSnapshot(
       `"too large to remove atomically: removing it in batches"`,
     );
+    expect(err).toMatch(/rollcall tree restore -r \/large \d+ --until \d+/);
     expect(normalizeOutput(out, { n: /\b(?!11012\b)\d+\b/g })).toMatchInlineSnapshot(
       `"/large removed, 11012 nodes in <n> writes, revision <n>"`,
     );

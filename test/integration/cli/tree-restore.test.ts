@@ -119,3 +119,32 @@ test('tree remove names the program whose lock it takes, and no waiter', async (
   const [node] = (await admin.list('/locks/report')).nodes;
   expect(await tree('remove', node!.path)).toContain(warning);
 });
+
+test('tree set names the holder of the node, and warns of a value that is lost', async () => {
+  await using holder = connect(consul.harness.address, { token, label: 'backup pid 7 on host-a' });
+  await holder.lock('/locks/backup').acquire();
+  const [node] = (await admin.list('/locks/backup')).nodes;
+  expect(await tree('set', '/locks/backup', 'note')).not.toContain('warning');
+  expect(await tree('set', node!.path, 'x')).toContain(
+    'warning: backup pid 7 on host-a holds the lock /locks/backup',
+  );
+  expect(await tree('set', node!.path, 'y')).toContain('cannot be undone');
+  await kv.put(`leader?acquire=${await kv.createSession()}`, 'a');
+  expect(await tree('set', '/kv/leader', 'b')).toMatch(/warning: .* holds the lock \/kv\/leader/);
+});
+
+test('tree restore warns if the value that it replaces is lost', async () => {
+  const { revision } = await create('/large');
+  await admin.transact((t) => t.set('/large', 'x'.repeat(300 * 1024)), { actor: 'ann' });
+  expect(await tree('restore', '/large', `${revision}`)).toContain('cannot be undone');
+});
+
+test('tree restore -r --until undoes a removal that took several writes', async () => {
+  for (const name of ['before', 'a', 'b', 'after']) await create(`/batches/${name}`);
+  await removeAll('/batches/before');
+  const first = (await removeAll('/batches/a')).revision;
+  const last = (await removeAll('/batches/b')).revision;
+  await removeAll('/batches/after');
+  await tree('restore', '-r', '/batches', `${first}`, '--until', `${last}`);
+  expect(await listPaths(admin, '/batches')).toEqual(['/batches/after', '/batches/before']);
+});

@@ -8,6 +8,7 @@ import { auditInfo } from '../../../client/admin/audit-actor.js';
 import type * as api from '../../../client/index.js';
 import { isCopyPath, isInServicesTree } from '../../../common/codec/instance.js';
 import { count, describeSize } from '../../../common/format/units.js';
+import { inlineCommand } from '../../../common/lib/shell-quote.js';
 import { ignoreErrorCodes, isRollcallError, toErrorMessage } from '../../../common/model/errors.js';
 import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
 import type { AclEntry } from '../../../common/model/node.js';
@@ -36,7 +37,12 @@ import { note, printable, printResult, printText } from '../../output.js';
 import { listNodes } from '../../paginated-listing.js';
 import { readPayload } from '../../values/node-data.js';
 import { refuseOnWindows } from '../../windows.js';
-import { listLockWarnings, warnOfValueLoss } from './warnings.js';
+import {
+  listLossWarnings,
+  listRemovalWarnings,
+  listReplaceWarnings,
+  printWarnings,
+} from './warnings.js';
 
 /** The version and revision of a node after a write. */
 interface WriteResult {
@@ -84,12 +90,14 @@ export function addSet(group: Command): void {
     .quickAction(async (client, path: string, data: string, options: SetOptions) => {
       const bytes = await readPayload(data);
       const audit = auditInfo(options);
+      const warnings = await listReplaceWarnings(client, path);
       const { version, revision } = options.create
         ? await setOrCreate(client, path, { bytes, auditInfo: audit })
         : await withPathHint(client, path, () =>
             setData(client, path, { bytes, auditInfo: audit, version: options.ifVersion }),
           );
       printText(`${path} version ${version}, revision ${revision}`);
+      printWarnings(warnings);
     })
     .ifVersion('only if the node has this version')
     .examples([
@@ -330,7 +338,7 @@ async function runRemove(client: api.Client, path: string, options: Flags): Prom
   if (recursive && version !== undefined) {
     throw new UsageError('--if-version cannot be combined with -r', 'omit one of them');
   }
-  const warnings = await listLockWarnings(client, path);
+  const warnings = await listRemovalWarnings(client, path);
   await withPathHint(client, path, () => {
     if (dryRun) return previewRemoval(client, path, options);
     const audit = auditInfo(options);
@@ -338,7 +346,7 @@ async function runRemove(client: api.Client, path: string, options: Flags): Prom
       ? removeAll(client, path, audit)
       : removeOne(client, path, { ...audit, version });
   });
-  for (const warning of warnings) note(warning);
+  printWarnings(warnings);
 }
 
 async function removeOne(
@@ -360,9 +368,13 @@ async function removeAll(
   path: string,
   auditInfo: api.AuditInfo,
 ): Promise<void> {
-  const { nodes, changes, revision } = await removeSubtree(client, path, auditInfo);
+  const { nodes, changes, firstRevision, revision } = await removeSubtree(client, path, auditInfo);
   const changesSuffix = changes === 1 ? '' : ` in ${changes} writes`;
   printText(`${path} removed, ${count(nodes, 'node')}${changesSuffix}, revision ${revision}`);
+  if (changes > 1)
+    note(
+      `to restore the values that the history has kept, run ${inlineCommand`rollcall tree restore -r ${path} ${firstRevision!} --until ${revision}`}`,
+    );
 }
 
 async function previewRemoval(client: api.Client, path: string, options: Flags): Promise<void> {
@@ -377,7 +389,7 @@ async function previewRemoval(client: api.Client, path: string, options: Flags):
   for (const impact of await computeImpact(client, toInstanceNames(totals.instances))) {
     printText(describeImpact(impact));
   }
-  warnOfValueLoss(totals.withValues);
+  printWarnings(listLossWarnings(totals.withValues));
 }
 
 function checkRemovable(
@@ -428,6 +440,7 @@ interface RemovalProgress {
   nodes: number;
   /** Number of writes so far, each with its own revision. */
   changes: number;
+  firstRevision?: number;
   revision: number;
 }
 
@@ -562,5 +575,6 @@ async function removeLeaves(
 function recordRemoval(progress: RemovalProgress, nodes: number, revision: number): void {
   progress.nodes += nodes;
   progress.changes++;
+  progress.firstRevision ??= revision;
   progress.revision = revision;
 }
