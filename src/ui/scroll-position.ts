@@ -16,7 +16,7 @@ const positions = new Map<number, number>();
 const currentEntryId = signal(identifyEntry());
 
 /** Returns the ID of the current history entry, which a new entry gets here. */
-function identifyEntry(): number {
+export function identifyEntry(): number {
   const entryId: number = history.state?.entryId ?? Math.random();
   history.replaceState({ entryId }, '');
   return entryId;

@@ -4,6 +4,7 @@ import { lazy } from '../components/lazy.js';
 import { useView } from '../data/view-feed.js';
 import { usePageTitle } from '../layout/page-title.js';
 import { buildHref, currentRoute, routeToHref } from '../router.js';
+import { identifyEntry } from '../scroll-position.js';
 import { DOCUMENTS } from './documents.js';
 import './docs-page.css';
 
@@ -93,8 +94,7 @@ const listLinks = () => [...document.querySelectorAll<HTMLElement>('main a')];
 function useReadingPosition(): void {
   const route = currentRoute.value;
   useLayoutEffect(() => {
-    const entryId: number = history.state?.entryId ?? Math.random();
-    history.replaceState({ entryId }, '');
+    const entryId = identifyEntry();
     const position = positions.get(entryId);
     // The microtask runs after the application shell has scrolled a new route to the top.
     queueMicrotask(() => (position ? returnTo(position) : showSection(route.query.section)));
