@@ -1,5 +1,5 @@
 /** Relates a node of the tree to the locks and groups that the member's query returns. */
-import { decodeKey, KEYS_NAME, PROBLEMS_NAME, SHARES_NAME } from '../model/group-nodes.js';
+import { decodeKey, GROUP_PART_NAMES, KEYS_NAME } from '../model/group-nodes.js';
 import { childPath, isWithin, lastPathSegment, parentPath, ROOT } from '../model/path.js';
 import { LAST_RUN_NAME } from '../model/periodic-run.js';
 import { type Contender, isHolder, type Queue, type QueueFilter } from '../model/queues.js';
@@ -14,7 +14,6 @@ export interface HeldLock
 
 /** A node at most this far below the path of a queue can belong to it, as `shares/HASH/ID` does. */
 const DEPTH_MAX = 3;
-const PART_NAMES = [KEYS_NAME, PROBLEMS_NAME, SHARES_NAME];
 
 /** Returns the filters for the queues to which a node may belong, the nearest first. */
 export function listEnclosingFilters(node: string): QueueFilter[] {
@@ -36,7 +35,7 @@ export function findKeyOfNode(group: string, node: string): string | undefined {
 export function isPartOfQueue({ path, kind, contenders }: Queue, node: string): boolean {
   if (node === path || node === childPath(path, LAST_RUN_NAME)) return true;
   if (contenders.some((contender) => isWithin(contender.node, node))) return true;
-  return kind === 'group' && PART_NAMES.some((name) => isWithin(node, childPath(path, name)));
+  return kind === 'group' && GROUP_PART_NAMES.some((name) => isWithin(node, childPath(path, name)));
 }
 
 /**

@@ -14,6 +14,8 @@ import { GROUP_KEYS_MAX, NAME_BYTES_MAX, NODE_DATA_BYTES_MAX } from './limits.js
 export const SHARES_NAME = 'shares';
 export const KEYS_NAME = 'keys';
 export const PROBLEMS_NAME = 'problems';
+/** The children of a group that are not participants. */
+export const GROUP_PART_NAMES: readonly string[] = [KEYS_NAME, PROBLEMS_NAME, SHARES_NAME];
 
 const ENCODER = new TextEncoder();
 

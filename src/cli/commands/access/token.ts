@@ -111,8 +111,10 @@ export async function createToken(client: Client, options: CreateTokenOptions): 
   // Consul services that it has registered.
   const isKnown = rules.some((rule) => rule.kind === 'token' && rule.name === name);
   const overlapMs = isKnown && options.leaked !== true ? ROTATION_OVERLAP_MS : undefined;
+  // The users of a leaked secret lose as much as if the token were removed.
+  const effect = options.leaked ? { removed: true } : { roles };
   const staticInstances = isInUse
-    ? await previewChange(client, { kind: 'token', name, roles })
+    ? await previewChange(client, { kind: 'token', name, ...effect })
     : undefined;
   const changeOptions = toChangeOptions({ ...options, reason });
   const sendCreateRequest = () =>

@@ -2,6 +2,7 @@
 
 import { SERVICES_ROOT } from '../../../common/codec/instance.js';
 import type { RemoveRule, SetRule } from '../../../common/model/command.js';
+import { GROUP_PART_NAMES } from '../../../common/model/group-nodes.js';
 import { NO_SESSION } from '../../../common/model/id-types.js';
 import {
   extractNamespaceRoot,
@@ -127,10 +128,21 @@ function listNarrowedSubjects(before: RbacPolicy, after: RbacPolicy, root: strin
     .filter((subject) => !listGrants(before, subject).isSubsetOf(listGrants(after, subject)));
 }
 
-function* iterateLocks(session: SessionRecord, { keys }: TreeState): Iterable<string> {
-  if (session.isLockSession) yield* keys.pathsOf(session.id);
+function* iterateLocks(session: SessionRecord, state: TreeState): Iterable<string> {
+  if (session.isLockSession) yield* state.keys.pathsOf(session.id);
   for (const node of session.ephemerals)
-    if (!isInstance(node) && isContenderPath(node.path)) yield node.parent!.path;
+    if (!isInstance(node) && isContenderPath(node.path) && !isGroupPart(node, state))
+      yield node.parent!.path;
+}
+
+/** A group counts once, for the node of its participant, and not for its keys, lists and problems. */
+function isGroupPart({ parent }: NodeRecord, { queues }: TreeState): boolean {
+  return [parent, parent?.parent].some(
+    (part) =>
+      part?.parent !== undefined &&
+      GROUP_PART_NAMES.includes(lastPathSegment(part.path)) &&
+      queues.groups.has(part.parent.path),
+  );
 }
 
 /** The permits of kazoo's semaphore are the only contenders without a sequence number. */

@@ -70,7 +70,10 @@ test('a change that takes a group or a lock from its client needs --force', asyn
   const grant = { identity: 'token:jobs', roles: ['flags'] };
   const refusal = errorWith('CONFIRMATION_REQUIRED');
   await expect(grantRoles(admin, { ...grant, replace: true })).rejects.toEqual(refusal);
-  expect(takeOutput()).toEqual(mentioning('/groups/jobs/workers', '/locks/jobs/report'));
+  expect(takeOutput().match(/(?<=^ {2})\/.*/gm)).toEqual([
+    '/groups/jobs/workers',
+    '/locks/jobs/report',
+  ]);
   await expect(revokeToken(admin, 'jobs', {})).rejects.toEqual(refusal);
   await access.setRole('work', ['read /', 'write /groups', 'write /locks']);
   await grantRoles(admin, { ...grant, roles: ['work'], replace: true });
@@ -117,4 +120,13 @@ test("a change that takes a permit of kazoo's semaphore from its client needs --
     parents: true,
   });
   await expect(revokeToken(admin, 'jobs', {})).rejects.toEqual(errorWith('CONFIRMATION_REQUIRED'));
+});
+
+test('replacing a leaked token names the locks that its clients lose, and needs no --force', async () => {
+  const { admin, worker, takeOutput } = await setUp();
+  await worker.lock('/locks/jobs/report').acquire();
+  await createToken(admin, { name: 'jobs', replace: true });
+  expect(takeOutput()).not.toContain('/locks/jobs/report');
+  await createToken(admin, { name: 'jobs', leaked: true });
+  expect(takeOutput()).toContain('/locks/jobs/report');
 });
