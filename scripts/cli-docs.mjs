@@ -14,14 +14,17 @@ const INTRODUCTION = `# The command line
 
 This page is generated from the help texts, with \`node scripts/cli-docs.mjs --write\`. Run a command with \`--help\` to see more examples.
 
-**Which cluster.** A command connects to the members in \`--endpoints\` or \`ROLLCALL_ENDPOINTS\`. If neither is set, it looks for a local cluster that was started in the current
-directory or one of its parents. If there is none, it connects to 127.0.0.1:8655.
+**Which cluster.** A command connects to the members that you name with \`--endpoints\`, \`ROLLCALL_ENDPOINTS\` or a saved [context](#rollcall-contexts). If you name none, it uses the first of these:
+
+1. A local cluster that was started in the current directory or one of its parents.
+2. The cluster in \`/etc/rollcall-agent/agent.env\`, on a host whose agent runs under systemd. Only \`status\`, \`instances\`, \`services\`, \`hosts\`, \`why\`, \`events\`, \`traffic\`, \`wait\` and \`url\` use it, and only to read.
+3. 127.0.0.1:8655.
 
 **Lists.** You can omit the subcommand \`list\`. For example, \`rollcall members\` is the same as \`rollcall members list\`.
 
 **Verbs.** \`list\` prints many objects, \`show\` prints one, and \`remove\` deletes one.
 
-**Risky changes.** No command asks for confirmation. A command refuses a risky change instead, and makes it only if you add \`--force\`.
+**Risky changes.** No command asks for confirmation. Some commands refuse a risky change unless you add \`--force\`: for example, \`drain\` refuses to drain the last healthy instance of a service.
 
 **Output.** Results go to stdout, and everything else to stderr. In a terminal, the output has colors unless \`NO_COLOR\` is set.
 
@@ -44,7 +47,7 @@ delete it at any time. To turn the cache off, set \`NODE_DISABLE_COMPILE_CACHE=1
 | 5 | only \`apply --dry-run\`: the cluster differs from the files |
 | 124 | timed out |
 
-When \`register\` or \`lock\` runs a command, it exits with that command's exit code.
+When \`register\` or \`lock\` runs a command, it normally exits with that command's exit code. [\`lock\`](#rollcall-lock) has its own codes for a lock that it does not get, or loses.
 `;
 
 /** An option that this many commands describe in the same words is described only once. */
