@@ -1,4 +1,5 @@
 /** The conformance of every SDK in values, ephemeral nodes, locks and groups. */
+import { hostname } from 'node:os';
 import { expect } from 'vitest';
 import { listRunningKeys } from '../../../support/sdks/key-history.js';
 import { eventually, type Fields } from '../../../support/sdks/program.js';
@@ -100,6 +101,8 @@ scenario('a lock excludes that of Node.js, and reports its loss', async (it) => 
   await untilQueued(it, 1);
   const waiting = program.open('hold', lock);
   await untilQueued(it, 2);
+  const { queues } = await client.admin.queues({ path });
+  expect(queues[0]!.contenders[1]).toMatchObject({ state: 'waiting', host: hostname() });
   const releasedAt = Date.now();
   await first.release();
   const held = await waiting;

@@ -4,6 +4,7 @@ import ipaddress
 import logging
 import os
 import re
+import socket
 import ssl
 import sys
 from os import PathLike
@@ -150,6 +151,13 @@ class _Tls:
             # This fails in the middle of a rotation, when only one of the two is new.
             ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(cert, key, password="")
         return pems
+
+
+def format_label() -> str:
+    """Describes this process as the other SDKs do. The members read the host from its end."""
+    program = Path(sys.argv[0]).name if sys.argv else ""
+    label = f"{program or 'python'} pid {os.getpid()} on {socket.gethostname()}"
+    return label.encode(errors="replace")[-limits.LABEL_BYTES_MAX :].decode(errors="ignore")
 
 
 def check_options(function: str, options: object, known: frozenset[str]) -> None:

@@ -6,9 +6,7 @@ the call reports. When it ends, all streams on its channel reopen on the next me
 
 import asyncio
 import copy
-import os
 import random
-import socket
 import time
 from collections.abc import Callable
 from typing import Any
@@ -24,7 +22,7 @@ from ..errors import (
 )
 from ..v1 import sessions_pb2
 from . import limits
-from .config import Config, logger
+from .config import Config, format_label, logger
 from .reports import Reporter
 from .rpc import Channel, Stream
 from .runtime import Backoff, Notifier, Runtime
@@ -35,7 +33,7 @@ class Connection:
         self.runtime = runtime
         self.config = config
         self.reporter = Reporter()
-        self.label = f"{socket.gethostname()}/{os.getpid()} python"
+        self.label = format_label()
         self._current: Channel | None = None
         self._stream: Stream | None = None
         self._changed = Notifier()

@@ -30,6 +30,7 @@ SUCCESSOR_TIMEOUT = 20.0
 # A worker that has no signal this long after another is not stopping with it.
 WORKER_SIGNAL_DELAY = 2.0
 WORKER_POLL_INTERVAL = 0.1
+LABEL_BYTES_MAX = 256
 CHECK_OUTPUT_BYTES_MAX = 4096
 # The time that work under a lock or key gets to return when the client closes.
 SHUTDOWN_TIMEOUT = 7.0

@@ -18,7 +18,7 @@ from ..errors import ClosedError, InvalidArgumentError, RollcallError
 from ..model import CheckStatus, Instance, RegisterOptions
 from ..v1 import catalog_pb2 as pb
 from . import limits
-from .config import check_options, logger, split_endpoint
+from .config import check_options, format_label, logger, split_endpoint
 from .discovery import parse_instance
 from .engine import Engine, Resource, is_forked
 from .rpc import Channel, Stream
@@ -484,7 +484,7 @@ def _create_request(service: str, port: int, options: RegisterOptions) -> pb.Reg
         takeover=options.get("takeover", False),
         host=os.environ.get("ROLLCALL_HOST"),
         hostname=socket.gethostname(),
-        label=f"{socket.gethostname()}/{os.getpid()} python",
+        label=format_label(),
         heartbeat_interval_ms=limits.HEARTBEAT_MS,
         answers_pings=True,
     )
