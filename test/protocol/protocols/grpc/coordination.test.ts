@@ -296,6 +296,25 @@ describe('Participate', () => {
     await harness.advanceUntil(async () => (await read()) === 'undefined');
   });
 
+  test('a stuck key stays recorded while a new stream of its participant times it again', async () => {
+    const path = createPath();
+    const lease = createLease();
+    const first = participate(path, ['a', 'b'], { lease });
+    await first.nextOrders('start');
+    first.send({ keys: { offer: { keys: ['b'] } } });
+    await first.nextOrders('stop');
+    const read = () => sdk.get(`${path}/problems/participant-seq-0000000000`);
+    await harness.time.advance(10_000);
+    await harness.advanceUntil(async () => (await read()) !== undefined);
+    const recorded = await read();
+    const second = participate(path, ['b'], { lease: { ...lease, renewal: 2 } });
+    const stopped = await second.nextOrders('stop');
+    await harness.time.advance(15_000);
+    expect((await read())?.stat).toEqual(recorded!.stat);
+    second.send({ keys: { stopped } });
+    await harness.advanceUntil(async () => (await read()) === undefined);
+  });
+
   test.each([[['']], [['x'.repeat(256)]], [Array.from({ length: 10_001 }, (_, i) => `${i}`)]])(
     'an invalid list ends the stream (%#)',
     async (keys) => {

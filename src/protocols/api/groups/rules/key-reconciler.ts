@@ -35,6 +35,9 @@ interface Grant extends KeyToken {
   state: 'started' | 'stopping' | 'stopped';
 }
 
+/** How long a stream needs to order its stops, and to find out which of them are stuck. */
+const PROBLEMS_KNOWN_MS = KEY_STUCK_MS + 2_000;
+
 export class KeyReconciler {
   /** The participant's own node. */
   readonly self: OwnedNode;
@@ -49,6 +52,11 @@ export class KeyReconciler {
   readonly #toRelease = new Set<string>();
   readonly #changed = new Set<string>();
   #problems: string | undefined;
+  /**
+   * The node in `problems` that an earlier stream has written. It stays until this stream knows as
+   * much, or every reconnection would report the keys as recovered.
+   */
+  #inherited: { readonly node: OwnedNode | undefined; readonly untilMs: number } | undefined;
   /** What all keys were last evaluated against. */
   #basis: readonly unknown[] = [];
 
@@ -80,6 +88,7 @@ export class KeyReconciler {
 
   /** Evaluates the keys that have changed. The group's plan must not be stale. */
   reconcile(group: GroupState, nowMs: number): KeyOrders {
+    this.#inherited ??= { node: this.#findProblems(group), untilMs: nowMs + PROBLEMS_KNOWN_MS };
     const isJoined = this.#isJoined(group);
     const list = isJoined ? this.#list : undefined;
     const isPlanned = isJoined && this.#isPlanned(group);
@@ -109,6 +118,8 @@ export class KeyReconciler {
       stuck.push(key);
     }
     this.#problems = formatKeyProblems({ stuck, failing: this.failing });
+    if (this.#inherited?.node !== undefined && nowMs >= this.#inherited.untilMs)
+      this.#inherited = { ...this.#inherited, node: undefined };
   }
 
   /**
@@ -126,8 +137,11 @@ export class KeyReconciler {
     }
     // Claims are written alone, so that a conflict cannot delay another participant.
     if (write.isEmpty && list !== undefined && this.#toClaim.size > 0) write.claim(this.#toClaim);
-    const problems = this.#findOwn(group, group.problems.get(this.self.participant));
-    const text = this.#isJoined(group) && !this.#isIdle ? this.#problems : undefined;
+    const problems = this.#findProblems(group);
+    const isInherited =
+      problems && problems.createRevision === this.#inherited?.node?.createRevision;
+    const known = isInherited ? problems.text : this.#problems;
+    const text = this.#isJoined(group) && !this.#isIdle ? known : undefined;
     if (write.isEmpty && problems?.text !== text) write.setProblems(problems, text);
     return write.isEmpty ? undefined : write.toCommand();
   }
@@ -135,7 +149,7 @@ export class KeyReconciler {
   /** Returns whether the nodes reflect the client's list and all its confirmations. */
   isSettled(group: GroupState): boolean {
     const id = this.self.participant;
-    if (this.#isIdle && this.#findOwn(group, group.problems.get(id)) !== undefined) return false;
+    if (this.#isIdle && this.#findProblems(group) !== undefined) return false;
     const offer = this.#findOwn(group, group.offers.get(id));
     return this.#toRelease.size === 0 && offer?.hash === this.#getOfferedList(group)?.hash;
   }
@@ -187,6 +201,10 @@ export class KeyReconciler {
     for (const [name, { participant }] of group.owners)
       if (participant === id) this.#changed.add(name);
     for (const [name, participant] of group.moves) if (participant === id) this.#changed.add(name);
+  }
+
+  #findProblems(group: GroupState) {
+    return this.#findOwn(group, group.problems.get(this.self.participant));
   }
 
   #getOfferedList(group: GroupState): KeyList | undefined {
