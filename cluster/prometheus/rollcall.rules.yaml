@@ -446,7 +446,7 @@ groups:
           runbook: docs/operations/runbook.md#rollcalltokenexpiring
 
       - alert: RollcallKeysUnserved
-        # The members have already waited a minute. A group that was shut down disappears just then.
+        # The members have already waited a minute.
         expr: |
           max by (cluster, group) (
             rollcall_group_unserved_keys{job="rollcall"} unless ignoring (group) rollcall:partitioned
@@ -458,7 +458,7 @@ groups:
           description: These keys have been stuck, failing or without an owner for over a minute.
           hurts_users: "Yes: the work of these keys is not done."
           act_now: "Yes: a stuck or failing key does not move to another worker."
-          first_step: "Run `rollcall why {{ $labels.group }}`, or open the group on the Locks page of the web UI."
+          first_step: "Run `rollcall status`, or open the group on the Locks page of the web UI."
           runbook: docs/operations/runbook.md#rollcallkeysunserved
 
       - alert: RollcallAgentDown

@@ -50,9 +50,13 @@ export async function explainQueue(
 ): Promise<void> {
   if (key === undefined) {
     if (await explainQueueIfAny(client, path, output)) return;
+    // `consul lock` takes a prefix, and locks a key below it.
+    const [below] = (await client.admin.queues({ path, contenderLimit: 1 })).queues;
     throw new Failure(
       `no client holds or awaits a lock at ${path}, and it is no group`,
-      '`rollcall holders` lists those that are in use',
+      below
+        ? `there is one below that path: run ${inlineCommand`rollcall why ${below.path}`}`
+        : '`rollcall holders` lists those that are in use',
     );
   }
   const { queues } = await client.admin.queues({ path, key, keyLimit: 1 });

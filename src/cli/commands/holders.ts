@@ -93,10 +93,16 @@ async function showHolders(
       { title: 'NODE', value: ({ node }) => node },
     ],
   });
-  for (const { path, keyCounts } of key === undefined ? queues : [])
-    if (keyCounts !== undefined && (keyCounts.unowned > 0 || keyCounts.isLowerBound))
-      note(printable(`the keys of ${path}: ${describeKeyProblems(keyCounts)}`));
+  for (const { path, keyCounts } of key === undefined ? queues.filter(hasUnnamedProblems) : [])
+    note(printable(`the keys of ${path}: ${describeKeyProblems(keyCounts!)}`));
   if (lists.some(({ isPartial }) => isPartial)) note('only the paths that you may read are listed');
+}
+
+/** Returns whether a group has keys without a running owner that no participant's row names. */
+function hasUnnamedProblems({ keyCounts, contenders }: Queue): boolean {
+  const { unowned = 0, failing = 0, isLowerBound = false } = keyCounts ?? {};
+  const namedFailures = contenders.flatMap(({ failingKeys }) => failingKeys);
+  return unowned > 0 || isLowerBound || failing > namedFailures.length;
 }
 
 function toRows({ path, kind, contenders, lastRun: run }: Queue): Row[] {

@@ -38,7 +38,7 @@ export const KEY_STATE_HINTS = {
   stuck:
     'Its signal has aborted, but its function has not returned, so the key cannot move. Make the function return when its signal aborts, or restart that worker.',
   failing:
-    "Its function throws, and its owner calls it again after up to 30 s. The worker's log has the whole error.",
+    "Its function throws and is called again after up to 30 s, or its owners crash soon after they get it. The worker's log has the whole error.",
   unowned:
     "A key has no owner for a moment while it moves. If that lasts, start a worker that lists it, or look in the workers' logs for a quota or a missing permission.",
 } as const;

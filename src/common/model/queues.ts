@@ -12,6 +12,11 @@ export const KEY_UNSERVED_MS = 60_000;
 export interface Contender {
   /** The path of its node. */
   readonly node: string;
+  /**
+   * The creation revision of its node, which is a holder's fencing token.
+   * @internal
+   */
+  readonly createRevision?: number;
   /** `delayed`: a Consul session has ended, and its lock-delay still blocks the lock. */
   readonly state: 'holding' | 'leading' | 'waiting' | 'joined' | 'delayed';
   /** True for a reader of a read-write lock. */
@@ -149,8 +154,6 @@ export interface QueueCursor {
 export interface QueuesRequest extends QueueFilter {
   readonly path: string;
   readonly after: QueueCursor | undefined;
-  /** The present time, which decides whether a key is unserved. */
-  readonly time: number;
   /**
    * Selects the keys of this owner that have this text in lower case or, if both are empty, those
    * without a running owner. It is for a group's page, and so selects no queues.

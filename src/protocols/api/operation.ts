@@ -124,7 +124,7 @@ export function toWriteRequest(
  */
 export function readOperation<Type extends QueryResult['type'], Message extends object, Response>(
   type: Type,
-  toQuery: (message: Message, caller: CallerInfo) => Query | RollcallError,
+  toQuery: (message: Message) => Query | RollcallError,
   toResponse: (
     result: QueryResult & { readonly type: Type },
     message: Message,
@@ -134,8 +134,8 @@ export function readOperation<Type extends QueryResult['type'], Message extends 
   getPageCursor: (message: Message) => number = () => 0,
 ): Operation<Message, Response> {
   return {
-    toRequest: (message, header, caller) => {
-      const query = toQuery(message, caller);
+    toRequest: (message, header) => {
+      const query = toQuery(message);
       return query instanceof RollcallError
         ? query
         : toReadRequest(query, message as ConsistencyOptions, {

@@ -49,7 +49,11 @@ export interface ProtocolContext {
   readonly namespace?: string | undefined;
   readonly metrics: ProtocolMetrics;
   /** The member's metrics registry, for the adapter that serves the metrics endpoint. */
-  readonly registry: { readonly contentType: string; metrics(): Promise<string> };
+  readonly registry: {
+    readonly contentType: string;
+    /** A path appears in a label only if `mayRead` accepts it. */
+    metrics(mayRead: (path: string) => boolean): Promise<string>;
+  };
   readonly logger: Logger;
   /**
    * The member's clock. Protocol adapters must use it for all timing except socket timeouts, which

@@ -1,9 +1,10 @@
 /** The API operation that lists locks, semaphores, elections and groups. */
 import type * as wire from '../../common/gen/index.js';
-import { invalidArgument, type RollcallError } from '../../common/model/errors.js';
+import { invalidArgument, RollcallError } from '../../common/model/errors.js';
 import { ROOT, validatePath } from '../../common/model/path.js';
+import type { QueueCursor } from '../../common/model/queues.js';
 import type { Query } from '../../server/member/read-query-types.js';
-import { type CallerInfo, type OperationsOf, readOperation } from './operation.js';
+import { type OperationsOf, readOperation } from './operation.js';
 
 /** A path cannot contain it. */
 const SEPARATOR = '\0';
@@ -12,20 +13,28 @@ export const QUEUE_OPERATIONS: OperationsOf<Pick<wire.Services['Coordination'], 
   Queues: readOperation('queues', toQueuesQuery, ({ queues, next, isPartial }) => ({
     queues,
     isPartial,
-    nextAfter: next ? Buffer.from(next.path + SEPARATOR + next.node).toString('base64url') : '',
+    nextAfter: formatQueueCursor(next),
   })),
 };
 
-function toQueuesQuery(request: wire.QueuesRequest, caller: CallerInfo): Query | RollcallError {
+function toQueuesQuery(request: wire.QueuesRequest): Query | RollcallError {
   const { isExact, key, find, hasUnservedKeys, contenderLimit, keyLimit } = request;
   const path = request.path || ROOT;
   const error = validatePath(path);
   if (error !== undefined) return invalidArgument(error);
   const filter = { path, isExact, key, find, hasUnservedKeys, contenderLimit, keyLimit };
-  const query = { type: 'queues', ...filter, time: caller.registeredAt } as const;
-  if (request.after === '') return { ...query, after: undefined };
-  const [last = '', node] = Buffer.from(request.after, 'base64url').toString().split(SEPARATOR);
-  if (node === undefined || validatePath(last) !== undefined)
+  const after = parseQueueCursor(request.after);
+  return after instanceof RollcallError ? after : { type: 'queues', ...filter, after };
+}
+
+export function formatQueueCursor(cursor: QueueCursor | undefined): string {
+  return cursor ? Buffer.from(cursor.path + SEPARATOR + cursor.node).toString('base64url') : '';
+}
+
+export function parseQueueCursor(text: string): QueueCursor | RollcallError | undefined {
+  if (text === '') return undefined;
+  const [path = '', node] = Buffer.from(text, 'base64url').toString().split(SEPARATOR);
+  if (node === undefined || validatePath(path) !== undefined)
     return invalidArgument('after must be the next_after of a previous response');
-  return { ...query, after: { path: last, node } };
+  return { path, node };
 }

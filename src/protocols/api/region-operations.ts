@@ -7,7 +7,7 @@ type RegionMethod = 'Regions' | 'AddRegion' | 'RemoveRegion';
 export const REGION_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], RegionMethod>> = {
   Regions: readOperation(
     'regions',
-    (_, caller) => ({ type: 'regions', time: caller.registeredAt }),
+    () => ({ type: 'regions' }),
     ({ local, time, links }, _, service) => {
       return { local, time, links, clusterId: service.status().clusterEpoch.clusterId };
     },

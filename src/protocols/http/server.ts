@@ -198,7 +198,14 @@ export function createRoutes(
   serveOidcLogin(app, authenticator, context);
   app.use(createAuthMiddleware(context, authenticator, admission));
   app.get('/metrics', async (c) => {
-    const text = await registry.metrics();
+    // A member with open metrics does not identify the client.
+    const identities = c.get('client')?.identities;
+    const { access } = service;
+    const text = await registry.metrics(
+      (path) =>
+        identities === undefined ||
+        (access.allows(identities, 'read', path) && access.isVisibleByAcl(identities, path)),
+    );
     return c.body(text, 200, { 'content-type': registry.contentType });
   });
   app.route('/api/v1', api.routes);
@@ -283,8 +290,8 @@ function createAuthMiddleware(
     const denial = needsReadCheck ? checkReadAll(service, client) : undefined;
     const error = denial ?? hostCheck.validate(request, client.identities);
     if (error !== undefined) return sendError(c, error);
-    if (isForMetrics) return next();
     c.set('client', client);
+    if (isForMetrics) return next();
     return admission?.admitAsClient(socket, client.identities) === false
       ? problemResponse(c, connectionLimitError())
       : next();

@@ -154,7 +154,7 @@ export type Query =
   /** A dry run of the drain of a host or of instances. */
   | (DrainTarget & { readonly type: 'previewDrain' })
   /** The links of the client's namespace. The response repeats `time`. */
-  | { readonly type: 'regions'; readonly time: number }
+  | { readonly type: 'regions' }
   /** Whether a host is in maintenance mode. */
   | { readonly type: 'hostMaintenance'; readonly host: string }
   /** A dry run of a command for a managed instance. For internal use. */

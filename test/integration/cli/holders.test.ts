@@ -8,6 +8,7 @@ import { errorWith } from '../../support/assertions/errors.js';
 import { runInProcess } from '../../support/cli/run-in-process.js';
 import { connect } from '../../support/client/connect.js';
 import { Harness, openDuplexStream } from '../../support/protocols/grpc/harness.js';
+import { HttpHarness } from '../../support/protocols/http/harness.js';
 import { WAIT_TIMEOUT_MS } from '../../support/runner/timeouts.js';
 
 let harness: Harness;
@@ -154,6 +155,9 @@ test('`why` explains a lock by its path or its name', async () => {
   `);
   expect(redact(await run(tokens.operator, 'why web/report'))).toBe(text);
   await expect(run(tokens.operator, 'why /locks/web/free')).rejects.toThrow('no client holds');
+  await expect(run(tokens.operator, 'why /locks/web')).rejects.toMatchObject({
+    hint: expect.stringContaining('`rollcall why /locks/web/render`'),
+  });
 });
 
 test('`holders` names the keys that do not stop, and those that fail', async () => {
@@ -189,8 +193,9 @@ test('`holders` names the keys that do not stop, and those that fail', async () 
 });
 
 test('when the last worker has crashed, `status`, `why` and the metric report its keys', async () => {
-  const own = await Harness.start();
-  onTestFinished(() => own.stop());
+  const http = await HttpHarness.start();
+  const own = http.harness;
+  onTestFinished(() => http.stop());
   const runOwn = (line: string) => runInProcess(own.address, line);
   const readMetric = async () =>
     (await own.member.metrics.registry.metrics()).match(/^rollcall_group_unserved_keys.*/gm);
@@ -208,6 +213,8 @@ test('when the last worker has crashed, `status`, `why` and the metric report it
     'groups      /groups/a: 2 of 2 keys have had no running owner for over a minute',
   );
   expect(await readMetric()).toEqual(['rollcall_group_unserved_keys{group="/groups/a"} 2']);
+  const { body } = await http.request('/queues?hasUnservedKeys=true');
+  expect(body.queues).toMatchObject([{ keyCounts: { unserved: 2 } }]);
   expect(redact(await runOwn('why /groups/a'))).toMatchInlineSnapshot(`
     "The group /groups/a has 0 participants and 2 keys: 2 without an owner.
       x has no owner, and has not been running for AGE
@@ -215,6 +222,22 @@ test('when the last worker has crashed, `status`, `why` and the metric report it
     No worker is left. Start one or, if the group is no longer needed, run \`rollcall tree remove /groups/a --recursive\`.
     "
   `);
+  const token = (await own.readDataFile('owner.token')).trim();
+  await using owner = connect(own.address, { token });
+  const caller = await owner.admin.access.createToken('prometheus', { roles: ['caller'] });
+  const operator = await owner.admin.access.createToken('ann', { roles: ['admin'] });
+  await owner.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
+  const scrape = async (bearer: string) => {
+    const headers = { authorization: `Bearer ${bearer}` };
+    const text = await (await fetch(`${http.base}/metrics`, { headers })).text();
+    return text.match(/(?<=^rollcall_group_unserved_keys).*/gm);
+  };
+  expect(await Promise.all([caller, operator].map(scrape))).toEqual([
+    ['{group="(other)"} 2'],
+    ['{group="/groups/a"} 2'],
+  ]);
+  vi.stubEnv('ROLLCALL_TOKEN', operator);
+  onTestFinished(() => void vi.unstubAllEnvs());
   await runOwn('tree remove /groups/a --recursive');
   expect(await readMetric()).toBeNull();
 });

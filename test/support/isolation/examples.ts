@@ -181,8 +181,8 @@ export const COMMANDS: Examples<CommandBody, 'kind'> = {
 };
 
 export const QUERIES: Examples<Query, 'type'> = {
-  regions: { type: 'regions', time: 0 },
-  queues: { type: 'queues', path: '/', after: undefined, time: 0, keyLimit: 9 },
+  regions: { type: 'regions' },
+  queues: { type: 'queues', path: '/', after: undefined, keyLimit: 9 },
   ttlClaim: { type: 'ttlClaim', ...INSTANCE_KEY },
   previewRegister: { type: 'previewRegister', body: register('web', 'a'), time: 0 },
   previewManaged: { type: 'previewManaged', body: COMMANDS.reportCheck, time: 0 },

@@ -1,28 +1,25 @@
 /**
- * Lists the locks under /locks, where `rollcall lock` creates them: each lock's holder, since when,
- * and the number of waiters.
+ * Lists the locks below /locks, where `rollcall lock` creates them: each lock's first holder, since
+ * when, and the number of waiters. It is a short form of `GET /queues`.
  */
 
-import { isRollcallError } from '../../../common/model/errors.js';
-import { compareNodesByCreation, type TreeNode } from '../../../common/model/node.js';
-import { lastPathSegment } from '../../../common/model/path.js';
-import { fromNodeMessage } from '../../../common/rpc/proto-conversions.js';
-import { fromJson, type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
-import type { LocalClient } from '../../api/local-client.js';
-import { TREE_OPERATIONS } from '../../api/tree-operations.js';
+import { describeContender } from '../../../common/format/queues.js';
+import { RollcallError } from '../../../common/model/errors.js';
+import { isHolder, type Queue } from '../../../common/model/queues.js';
+import { type JsonSchema, objectSchema } from '../../../common/rpc/proto-json.js';
+import { expectQueryResult } from '../../api/operation.js';
+import { formatQueueCursor, parseQueueCursor } from '../../api/queue-operations.js';
 import { sendJson } from '../response-writer.js';
 import type { Request, RequestParams } from './request-params.js';
 import { type RouteDeps, withRequestClient } from './route-builders.js';
 
 const LOCKS_ROOT = '/locks';
-/** Number of locks per page. It is small because each lock needs its own read. */
-const LOCKS_PAGE_SIZE = 100;
 
 export const LOCKS_SCHEMA: JsonSchema = objectSchema({
   locks: {
     type: 'array',
     items: objectSchema({
-      name: { type: 'string' },
+      name: { type: 'string', description: 'the name for `rollcall lock`, such as web/report' },
       path: { type: 'string' },
       holder: {
         type: 'string',
@@ -46,46 +43,26 @@ export async function listLocks(
   deps: RouteDeps,
   { after = '' }: RequestParams,
 ): Promise<Response> {
-  return withRequestClient(c, deps, async (localClient) => {
-    const message = fromJson('ListRequest', { path: LOCKS_ROOT, after, limit: LOCKS_PAGE_SIZE });
-    const page = await localClient.run(TREE_OPERATIONS.List, message).catch((error) => {
-      // No lock has been created yet.
-      if (isRollcallError(error, 'NO_NODE')) return { nodes: [], revision: 0, nextAfter: '' };
-      throw error;
-    });
-    const { nodes = [], revision, nextAfter } = page;
-    const locks = await Promise.all(nodes.map(({ path }) => describeLock(path!, localClient)));
-    return sendJson(c, { locks, revision, nextAfter });
-  });
+  const cursor = parseQueueCursor(String(after));
+  if (cursor instanceof RollcallError) throw cursor;
+  const query = { type: 'queues', path: LOCKS_ROOT, after: cursor, contenderLimit: 1 } as const;
+  const delivery = await withRequestClient(c, deps, (localClient) => localClient.read(query));
+  const { queues, next } = expectQueryResult(delivery, 'queues');
+  const locks = queues
+    .filter(({ path, kind }) => path !== LOCKS_ROOT && kind !== 'group')
+    .map(describeLock);
+  return sendJson(c, { locks, revision: delivery.revision, nextAfter: formatQueueCursor(next) });
 }
 
-async function describeLock(path: string, localClient: LocalClient): Promise<object> {
-  const queue = (await listAllChildren(path, localClient))
-    .filter(({ stat }) => stat.kind === 'ephemeral')
-    .sort(compareNodesByCreation);
-  const [holderNode] = queue;
-  const { createRevision = 0, owner = 0, createTime = 0 } = holderNode?.stat ?? {};
+function describeLock({ path, contenders, waiterCount }: Queue): object {
+  const holder = contenders.find(isHolder);
   return {
-    name: lastPathSegment(path),
+    name: path.slice(LOCKS_ROOT.length + 1),
     path,
-    holder: Buffer.from(holderNode?.data ?? '').toString(),
-    fencingToken: createRevision,
-    session: owner,
-    since: createTime,
-    waiting: Math.max(0, queue.length - 1),
+    holder: holder ? holder.value || describeContender(holder) : '',
+    fencingToken: holder?.createRevision ?? 0,
+    session: holder?.session ?? 0,
+    since: holder?.since ?? 0,
+    waiting: waiterCount,
   };
-}
-
-/** Reads all pages of a node's children, because the oldest one may be on any page. */
-async function listAllChildren(path: string, localClient: LocalClient): Promise<TreeNode[]> {
-  const children: TreeNode[] = [];
-  for (let pageCursor = ''; ;) {
-    const message = fromJson('ListRequest', { path, after: pageCursor, withData: true });
-    const { nodes = [], nextAfter } = await localClient.run(TREE_OPERATIONS.List, message);
-    children.push(
-      ...nodes.map((node) => fromNodeMessage(node as Parameters<typeof fromNodeMessage>[0])),
-    );
-    if (!nextAfter) return children;
-    pageCursor = nextAfter;
-  }
 }

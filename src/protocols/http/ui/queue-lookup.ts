@@ -32,12 +32,7 @@ export async function readQueues(
   filter: QueueFilter & Pick<QueuesRequest, 'keyView'>,
 ) {
   const queues: Queue[] = [];
-  const query = {
-    type: 'queues',
-    ...filter,
-    path: filter.path ?? ROOT,
-    time: source.time,
-  } as const;
+  const query = { type: 'queues', ...filter, path: filter.path ?? ROOT } as const;
   let page = mayReadQueues(source)
     ? await source.readIfAllowed({ ...query, after: undefined }, 'queues')
     : undefined;

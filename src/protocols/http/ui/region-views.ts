@@ -15,9 +15,7 @@ import type { ViewDataSource } from './data-source.js';
 
 async function readLinks(source: ViewDataSource): Promise<readonly RegionLink[]> {
   if (source.service.regions.listRoots().length === 0) return [];
-  return (
-    (await source.readIfAllowed({ type: 'regions', time: source.time }, 'regions'))?.links ?? []
-  );
+  return (await source.readIfAllowed({ type: 'regions' }, 'regions'))?.links ?? [];
 }
 
 /** Describes all links, or those that import a service. Returns nothing if there are none. */

@@ -347,6 +347,7 @@ export class ReadScheduler {
           omitted: hidesSuspects ? this.#deps.omitted : undefined,
           authorizer,
           keyOutages: this.#deps.keyOutages,
+          clock: this.#deps.clock,
           counts,
           routing,
           healthOf,

@@ -15,8 +15,12 @@ import { isAboveWeight } from '../../../common/model/split.js';
 import type { CustomMetric, Sample } from './custom-collector.js';
 import type { InstanceCount, ScrapeSnapshot } from './scrape-snapshot.js';
 
+/** Returns whether the client of a scrape may read a path, and so see it in a label. */
+export type PathFilter = (path: string) => boolean;
+
 interface MetricDefinition extends Pick<CustomMetric, 'type' | 'help'> {
-  readonly values: (snapshot: ScrapeSnapshot) => Sample[];
+  /** Without `mayRead`, the scraper may read every path. */
+  readonly values: (snapshot: ScrapeSnapshot, mayRead?: PathFilter) => Sample[];
 }
 
 /** Metric definitions, keyed by metric name without the prefix. */
@@ -227,7 +231,7 @@ const LABELLED: MetricTable = {
   group_unserved_keys: {
     type: 'gauge',
     help: 'Keys that have been stuck, failing or without an owner for a minute, for each group that has any.',
-    values: ({ unservedKeys }) => unservedKeySamples(unservedKeys),
+    values: ({ unservedKeys }, mayRead) => unservedKeySamples(unservedKeys, mayRead),
   },
   rollout: {
     type: 'gauge',
@@ -421,11 +425,15 @@ function splitSamples(splits: ScrapeSnapshot['splits'], field: 'weight' | 'share
     .map((it) => ({ value: it[field], labels: { service: it.service, version: it.version } }));
 }
 
-/** As with services, only the first groups of the default namespace are named. */
-function unservedKeySamples(counts: ScrapeSnapshot['unservedKeys']): Sample[] {
+/** Only the first groups of the default namespace that the scraper may read are named. */
+function unservedKeySamples(
+  counts: ScrapeSnapshot['unservedKeys'],
+  mayRead: PathFilter = () => true,
+): Sample[] {
   const sums = new Map<string, number>();
   for (const [path, count] of counts) {
-    const isNamed = extractNamespaceRoot(path) === ROOT && sums.size < SERVICES_MAX;
+    const isNamed =
+      extractNamespaceRoot(path) === ROOT && sums.size < SERVICES_MAX && mayRead(path);
     const group = isNamed ? path : OTHER_SERVICES_LABEL;
     sums.set(group, (sums.get(group) ?? 0) + count);
   }

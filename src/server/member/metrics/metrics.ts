@@ -7,7 +7,7 @@ import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom
 import { TIMER_MS_MAX } from '../../../common/lib/time/system-clock.js';
 import { RecentMax, registerCustomMetric, type Sample } from './custom-collector.js';
 import { registerEventLoopLag } from './event-loop-lag.js';
-import { METRIC_TABLE } from './metric-definitions.js';
+import { METRIC_TABLE, type PathFilter } from './metric-definitions.js';
 import type { ScrapeSnapshot } from './scrape-snapshot.js';
 import { type CompletedRequest, SlowRequests } from './slow-requests.js';
 
@@ -25,8 +25,19 @@ const MISNAMED_DEFAULT_METRICS = ['handles', 'requests', 'resources'].map(
 
 export type Metrics = ReturnType<typeof createMetrics>;
 
+/** A registry whose output depends on what the scraper may read. */
+class ScrapeRegistry extends Registry {
+  /** The filter of the latest scrape. A scrape starts all its collectors before it yields. */
+  mayRead: PathFilter | undefined;
+
+  override metrics(mayRead?: PathFilter): Promise<string> {
+    this.mayRead = mayRead;
+    return super.metrics();
+  }
+}
+
 export function createMetrics(version = 'unknown') {
-  const registry = new Registry();
+  const registry = new ScrapeRegistry();
   const setSource = registerTable(registry);
   const requests = registerRequests(registry);
   const slowRequestLog = new SlowRequests();
@@ -77,14 +88,15 @@ type SnapshotSource = () => ScrapeSnapshot | Promise<ScrapeSnapshot>;
  * Registers the metrics that are read from the member's state. A scrape collects metrics in
  * registration order, so the first metric takes a state snapshot and the others reuse it.
  */
-function registerTable(registry: Registry): (source: SnapshotSource) => void {
+function registerTable(registry: ScrapeRegistry): (source: SnapshotSource) => void {
   let source: SnapshotSource | undefined;
   let pendingSnapshot: ReturnType<SnapshotSource> | undefined;
   Object.entries(METRIC_TABLE).forEach(([name, { type, help, values }], i) => {
     const read = async () => {
       if (i === 0) pendingSnapshot = source?.();
+      const { mayRead } = registry;
       const snapshot = await pendingSnapshot;
-      return snapshot === undefined ? [] : values(snapshot);
+      return snapshot === undefined ? [] : values(snapshot, mayRead);
     };
     registerCustomMetric(registry, { name: PREFIX + name, type, help, values: read });
   });

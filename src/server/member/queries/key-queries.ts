@@ -15,14 +15,14 @@ import {
 } from '../../state/queues/limits.js';
 import type { QueueNodes } from '../../state/queues/queue-nodes.js';
 import { type Place, toContender } from '../../state/queues/read-queue.js';
-import type { KeyOutages } from '../indexes/key-outages.js';
+import type { KeyOutageReader } from '../indexes/key-outages.js';
 
 /** The estimated size of a queue, a contender or a key, besides its texts. */
 const ITEM_BYTES = 48;
 
 export interface KeyReader {
   readonly nodes: QueueNodes;
-  readonly outages: Pick<KeyOutages, 'getSince'>;
+  readonly outages: KeyOutageReader;
   readonly time: number;
 }
 

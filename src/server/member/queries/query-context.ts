@@ -1,10 +1,11 @@
 /** The context in which read queries run, and the helpers that their handlers share. */
 
+import type { Clock } from '../../../common/lib/environment.js';
 import { PAGE_NODES_MAX } from '../../../common/model/limits.js';
 import { stripNamespaceRoot, toClientPath } from '../../../common/model/namespace.js';
 import type { Registrant } from '../../state/state-tables.js';
 import type { InstanceCounts } from '../indexes/instance-counts.js';
-import type { KeyOutages } from '../indexes/key-outages.js';
+import type { KeyOutageReader } from '../indexes/key-outages.js';
 import type { OmittedInstances } from '../indexes/omitted-instances.js';
 import type { RoutingIndex } from '../indexes/routing-index.js';
 import type { PenaltyTable } from '../penalties/penalty-table.js';
@@ -29,7 +30,8 @@ export interface QueryContext extends PointReadContext {
   readonly authorizer: Pick<ReadAuthorizer, 'checkAccess' | 'checkNamespaceAccess'>;
   readonly counts: Pick<InstanceCounts, 'getCounts' | 'advanceCount'>;
   readonly routing: Pick<RoutingIndex, 'weights' | 'explain'>;
-  readonly keyOutages: Pick<KeyOutages, 'getSince'>;
+  readonly keyOutages: KeyOutageReader;
+  readonly clock: Pick<Clock, 'wallMs'>;
   readonly healthOf: HealthReader;
   readonly penalties: Pick<PenaltyTable, 'getCause'>;
   readonly versions: VersionReader;

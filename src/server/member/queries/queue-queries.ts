@@ -13,7 +13,7 @@ import {
   type QueuePart,
   type QueuesRequest,
 } from '../../../common/model/queues.js';
-import { type GroupKeys, readGroupKeys } from '../../state/queues/group-keys.js';
+import type { GroupKeys } from '../../state/queues/group-keys.js';
 import { QUEUE_PAGE_ITEMS_MAX } from '../../state/queues/limits.js';
 import { FULL_ACCESS } from '../../state/queues/queue-nodes.js';
 import { type Place, readQueue, toContender } from '../../state/queues/read-queue.js';
@@ -46,7 +46,7 @@ export function listQueues(tree: Tree, query: QueuesRequest, context: QueryConte
     (!tree.hasAnyAcl && !isPartial && isWithin(path, top)) || tree.canRead(path, identities);
   const seesSessions = !isEnforced || tree.rbac.isAllowed(identities, 'operate', root);
   const nodes = tree.locks.queues.open({ canRead, seesSessions });
-  const reader = { nodes, outages: keyOutages, time: query.time };
+  const reader = { nodes, outages: keyOutages, time: context.clock.wallMs() };
   const paths = listPaths(tree, query, root).filter(
     (path) => canRead(path) && isReachable(tree, path, top, identities),
   );
@@ -111,11 +111,11 @@ function readPage(reader: KeyReader, paths: Iterable<string>, query: QueuesReque
 
 /** Returns undefined if there is no queue at the path that matches the filter. */
 function matchQueue(reader: KeyReader, path: string, filter: Partial<QueuesRequest>) {
-  const { nodes } = reader;
+  const { nodes, outages, time } = reader;
   const stored = readQueue(nodes, path);
   if (stored === undefined) return undefined;
   const { kind, limit, places, lastRun } = stored;
-  const group = kind === 'group' ? readGroupKeys(nodes, path) : undefined;
+  const group = kind === 'group' ? outages.readKeys(nodes, path, time) : undefined;
   const keyCounts = group && countKeys(reader, path, group);
   if (filter.hasUnservedKeys && !keyCounts?.unserved) return undefined;
   const describe = (place: Place) => addKeys(toContender(nodes, place), group);

@@ -2,12 +2,12 @@
 import { toServicePath } from '../../state/regions/tables.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Query, QueryResult } from '../read-query-types.js';
-import type { Client } from './managed-queries.js';
+import type { QueryContext } from './query-context.js';
 
 export function listRegions(
   tree: Tree,
-  { time }: Query & { readonly type: 'regions' },
-  { identities, root }: Client,
+  _: Query,
+  { identities, root, clock }: QueryContext,
 ): QueryResult {
   const links = tree.regions.listLinks(root).map((link) => {
     const imports = link.imports.filter(({ service }) =>
@@ -15,5 +15,5 @@ export function listRegions(
     );
     return { ...link, imports };
   });
-  return { type: 'regions', local: tree.regions.localName, time, links };
+  return { type: 'regions', local: tree.regions.localName, time: clock.wallMs(), links };
 }

@@ -1,6 +1,6 @@
 /**
  * Reads the keys of a group (`common/model/group-nodes.ts`): those that have an owner, and those that
- * a participant offers to own. While no participant offers any, the last lists stand for the offers.
+ * a participant offers to own. While no participant offers any, the last lists can stand for the offers.
  */
 import {
   decodeKey,
@@ -27,7 +27,7 @@ export interface StoredKey extends Pick<KeyStatus, 'key' | 'state' | 'owner' | '
 }
 
 export interface GroupKeys {
-  readonly keys: ReadonlyMap<string, StoredKey>;
+  readonly keys: Map<string, StoredKey>;
   /** The following are by participant ID. */
   readonly counts: ReadonlyMap<string, number>;
   readonly problems: ReadonlyMap<string, KeyProblems>;
@@ -51,10 +51,10 @@ export function listKeyLists(nodes: QueueNodes, group: string): NodeRecord[] {
 }
 
 /** Yields each list, the oldest first, with the names of its keys. */
-export function* readKeyLists(nodes: QueueNodes, group: string) {
+function* readKeyLists(nodes: QueueNodes, group: string, offeredOnly: boolean) {
   const itemsMax = nodes.itemCount + LISTED_KEYS_READ_MAX;
   for (const list of listKeyLists(nodes, group)) {
-    if (nodes.itemCount >= itemsMax) return;
+    if (nodes.itemCount >= itemsMax || (offeredOnly && list.childCount === 0)) return;
     const names = parseKeyList(nodes.readText(list));
     nodes.itemCount += names.length;
     yield { list, names };
@@ -62,7 +62,11 @@ export function* readKeyLists(nodes: QueueNodes, group: string) {
 }
 
 /** Returns undefined if an ACL hides a part of the group, because the rest would mislead. */
-export function readGroupKeys(nodes: QueueNodes, group: string): GroupKeys | undefined {
+export function readGroupKeys(
+  nodes: QueueNodes,
+  group: string,
+  { offeredOnly = false } = {},
+): GroupKeys | undefined {
   const parts = [KEYS_NAME, PROBLEMS_NAME, SHARES_NAME].map((name) => childPath(group, name));
   if (parts.some((path) => nodes.isHidden(path))) return undefined;
   const keys = new Map<string, StoredKey>();
@@ -76,7 +80,7 @@ export function readGroupKeys(nodes: QueueNodes, group: string): GroupKeys | und
   const problems = new Map<string, KeyProblems>();
   for (const source of nodes.listChildren(childPath(group, PROBLEMS_NAME)))
     problems.set(lastPathSegment(source.path), applyProblems(keys, source, nodes.readText(source)));
-  for (const { list: source, names } of readKeyLists(nodes, group))
+  for (const { list: source, names } of readKeyLists(nodes, group, offeredOnly))
     for (const key of names.map(toKey))
       if (!keys.has(key))
         keys.set(key, { key, state: 'unowned', owner: '', error: '', source, node: undefined });

@@ -20,3 +20,17 @@ export const SAMPLED_KEYS_MAX = { group: 400, owner: 12 } as const;
  * count as unserved. An agent that is down is reported for as long.
  */
 export const ABANDONED_GROUP_MS = 24 * 3_600_000;
+/**
+ * How long an owner must keep a key that has failed, before its outage counts as over. The SDKs
+ * wait as long before they withdraw the report of a function that has thrown.
+ */
+export const KEY_RECOVERY_MS = 30_000;
+/** Number of owners that must crash in a row for a key to be failing. Two can be bad luck. */
+export const CRASH_LOOP_OWNERS_MIN = 3;
+/**
+ * The time by which a list must outlast its group's `keys` to count as retained. After a shutdown,
+ * the leader removes both in the same scan.
+ */
+export const RETAINED_LIST_MS_MIN = 10_000;
+/** Number of outages that a group may have beyond twice its keys, before the others are dropped. */
+export const SPARE_OUTAGES_MAX = 1_000;

@@ -1,5 +1,7 @@
 /** The nodes and sessions from which queues are read, as far as one client may see them. */
+import type { LockSessionRow } from '../../../common/codec/key-locks.js';
 import type { SessionId } from '../../../common/model/id-types.js';
+import type { HostTable } from '../hosts/host-table.js';
 import type { KeyTable, LockSessionTable } from '../key-locks/tables.js';
 import type { NodeRecord, NodeTable } from '../node-table.js';
 import type { SessionTable } from '../sessions.js';
@@ -7,6 +9,7 @@ import type { SessionTable } from '../sessions.js';
 export interface QueueTables {
   readonly nodes: NodeTable;
   readonly sessions: SessionTable;
+  readonly hosts: HostTable;
   readonly keys: KeyTable;
   readonly lockSessions: LockSessionTable;
 }
@@ -69,6 +72,14 @@ export class QueueNodes {
 
   getLabel(session: SessionId): string | undefined {
     return this.#access.seesSessions ? this.#state.sessions.get(session)?.label : undefined;
+  }
+
+  /**
+   * Returns whether the node of a Consul session is its client's machine. A client without an agent
+   * gets the name of the member that it has called, wherever it runs.
+   */
+  isOnClientHost({ root, host, endsWithAgent }: LockSessionRow): boolean {
+    return endsWithAgent || this.#state.hosts.get(root, host) !== undefined;
   }
 
   /** Returns a Consul key's flags and the session that holds or delays it, if there is one. */

@@ -7,7 +7,7 @@ import type { LockSessionRow } from '../../../common/codec/key-locks.js';
 import { KEYS_NAME, PROBLEMS_NAME, SHARES_NAME } from '../../../common/model/group-nodes.js';
 import { toClientPath } from '../../../common/model/namespace.js';
 import { compareByCreation } from '../../../common/model/node.js';
-import { childPath } from '../../../common/model/path.js';
+import { childPath, lastPathSegment } from '../../../common/model/path.js';
 import { getLastRunPath, parseRunRecord } from '../../../common/model/periodic-run.js';
 import { type Contender, isHolder, type LastRun } from '../../../common/model/queues.js';
 import type { QueueKind } from '../../../common/model/wait-queue.js';
@@ -160,6 +160,8 @@ function toSemaphore(holders: NodeRecord[], waiters: NodeRecord[], limit: number
 function readConsulLock(nodes: QueueNodes, path: string): StoredQueue | undefined {
   const { flags, session } = nodes.findKeyLock(path) ?? {};
   if (session === undefined || flags === CONSUL_SEMAPHORE_FLAGS) return undefined;
+  // The key of a semaphore's contender is named after its session, and loses its flags with it.
+  if (session.hasEnded && lastPathSegment(path) === session.uuid) return undefined;
   const state = session.hasEnded ? 'delayed' : 'holding';
   const place = { path, node: nodes.get(path), state, consulSession: session } as const;
   return { kind: 'lock', limit: 0, places: [place] };
@@ -189,6 +191,7 @@ export function toContender(nodes: QueueNodes, place: Place): Contender {
   const text = nodes.readText(node, CONTENDER_VALUE_BYTES_MAX);
   const contender = {
     node: toClientPath(path),
+    createRevision: node?.stat.createRevision ?? 0,
     state,
     isShared: recipe?.isShared === true,
     limit: recipe?.kind === 'semaphore' ? toLimit(recipe.limit) : 0,
@@ -197,13 +200,14 @@ export function toContender(nodes: QueueNodes, place: Place): Contender {
     failingKeys: [],
   };
   if (consulSession !== undefined) {
-    const { id: session, host, uuid, protocolData } = consulSession;
+    const { id: session, uuid, protocolData } = consulSession;
+    const host = nodes.isOnClientHost(consulSession) ? consulSession.host : '';
     const client = `Consul session ${parseObject(protocolData).Name || uuid}`;
     const since = node?.stat.modifyTime ?? 0;
     return { ...contender, session, host, client, value: text, since };
   }
   // A node's data is its client's label, unless a candidate or a participant has set a value.
-  const isLabel = recipe?.library === 'rollcall' && HOLDER_STATES[recipe.kind] === 'holding';
+  const isLabel = !!recipe && !recipe.waitsFor && HOLDER_STATES[recipe.kind] === 'holding';
   const { owner: session, createTime: since } = node!.stat;
   const client = nodes.getLabel(session) ?? (isLabel || findHost(text) !== '' ? text : '');
   const value = isLabel ? '' : text;

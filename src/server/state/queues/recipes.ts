@@ -6,21 +6,27 @@ import { lastPathSegment } from '../../../common/model/path.js';
 import { countHolders, parseQueueRole, type QueueKind } from '../../../common/model/wait-queue.js';
 
 export interface Recipe {
-  readonly library: 'rollcall' | 'curator' | 'kazoo';
   readonly kind: QueueKind;
   /** The most holders beside which the node may hold, itself included. */
   readonly limit: number;
   /** True for a reader, which waits only for writers. */
   readonly isShared?: true;
+  /** Set for another library: the paths of the nodes for which it waits. It ignores all others. */
+  readonly waitsFor?: RegExp;
 }
 
-/** The names of other libraries, without the sequence suffix. Go's `zk` uses those of Curator. */
+const LOCK = { kind: 'lock', limit: 1 } as const;
+/**
+ * The names of kazoo and then of Curator, without the sequence suffix. Go's `zk` uses those of
+ * Curator. Rollcall's exclusive nodes are named so that kazoo and Curator's mutex wait for them.
+ */
 const FOREIGN_RECIPES: readonly (readonly [RegExp, Recipe])[] = [
-  [/__lock__$/, { library: 'kazoo', kind: 'lock', limit: 1 }],
-  [/__rlock__$/, { library: 'kazoo', kind: 'lock', limit: 1, isShared: true }],
-  [/(-lock-|__WRIT__)$/, { library: 'curator', kind: 'lock', limit: 1 }],
-  [/__READ__$/, { library: 'curator', kind: 'lock', limit: 1, isShared: true }],
-  [/(^|-)latch-$/, { library: 'curator', kind: 'election', limit: 1 }],
+  [/__lock__$/, { ...LOCK, waitsFor: /__r?lock__\d{10}$/ }],
+  [/__rlock__$/, { ...LOCK, isShared: true, waitsFor: /__lock__\d{10}$/ }],
+  [/-lock-$/, { ...LOCK, waitsFor: /lock-\d{10}(?:__lock__\d{10})?$/ }],
+  [/__WRIT__$/, { ...LOCK, waitsFor: /__(?:READ|WRIT)__\d{10}$/ }],
+  [/__READ__$/, { ...LOCK, isShared: true, waitsFor: /__WRIT__\d{10}$/ }],
+  [/(^|-)latch-$/, { kind: 'election', limit: 1, waitsFor: /latch-\d{10}$/ }],
 ];
 const SUFFIXED_NAME = /^(.*)(\d{10})$/;
 const CURATOR_READ_WRITE_NAME = /__(?:READ|WRIT)__(\d{10})$/;
@@ -40,7 +46,7 @@ export const CONSUL_SEMAPHORE_NAME = '.lock';
 /** Returns undefined for a node of an unknown program. */
 export function findRecipe(path: string): Recipe | undefined {
   const role = parseQueueRole(path);
-  if (role !== undefined) return { library: 'rollcall', ...role };
+  if (role !== undefined) return role;
   const prefix = SUFFIXED_NAME.exec(lastPathSegment(path))?.[1] ?? '';
   return FOREIGN_RECIPES.find(([pattern]) => pattern.test(prefix))?.[1];
 }
@@ -52,18 +58,15 @@ export function findRecipe(path: string): Recipe | undefined {
 export function findHolders(paths: readonly string[], limit: number): boolean[] {
   const ownHolderCount = countHolders(paths);
   const downgraded = findDowngradedReaders(paths);
-  // Curator and kazoo do not wait for each other, so each has its own count of the nodes ahead.
-  const ahead = { curator: { all: 0, exclusive: 0 }, kazoo: { all: 0, exclusive: 0 } };
+  const firstAwaited = new Map<RegExp, number>();
+  const findFirst = (pattern: RegExp) => paths.findIndex((path) => pattern.test(path));
   return paths.map((path, i) => {
-    const { library, isShared } = findRecipe(path) ?? {};
-    let holds = i < ownHolderCount && (library === 'rollcall' || i < limit);
-    for (const [name, count] of Object.entries(ahead)) {
-      if (library === name) holds = (isShared ? count.exclusive : count.all) === 0;
-      else if (library !== 'rollcall') continue;
-      count.all++;
-      if (!isShared) count.exclusive++;
-    }
-    return downgraded.size === 0 ? holds : downgraded.has(path) || (holds && isShared === true);
+    const recipe = findRecipe(path);
+    if (recipe?.waitsFor === undefined) return i < ownHolderCount && (!!recipe || i < limit);
+    const first = firstAwaited.getOrInsertComputed(recipe.waitsFor, findFirst);
+    const holds = first === -1 || first >= i;
+    if (downgraded.size === 0 || !CURATOR_READ_WRITE_NAME.test(path)) return holds;
+    return downgraded.has(path) || (holds && recipe.isShared === true);
   });
 }
 

@@ -143,7 +143,22 @@ test('the REST API lists a lock with the client that holds it and the number of 
   await acquired.release();
   await (await waiting).release();
   await client.close();
-  expect(await listLocks()).toMatchObject([{ holder: '', waiting: 0 }]);
+  expect(await listLocks()).toEqual([]);
+});
+
+test('the REST API lists the lock of a service, and does not count a second holder as waiting', async () => {
+  await using client = connect([http.harness.address], { label: 'job 7' });
+  await using _first = await client.semaphore('/locks/web/render', { limit: 2 }).acquire();
+  await using _second = await client.semaphore('/locks/web/render', { limit: 2 }).acquire();
+  await client.lock('/locks/web/report').runOncePer(3_600_000, async () => {});
+  await expect.poll(listLocks).toMatchObject([
+    { name: 'web/render', path: '/locks/web/render', holder: 'job 7', waiting: 0 },
+    { name: 'web/report', holder: '', fencingToken: 0, waiting: 0 },
+  ]);
+});
+
+test('the REST API returns the time of the member with the regions', async () => {
+  expect((await http.request('/regions')).body.time).toBeGreaterThan(0);
 });
 
 const listLocks = async () => (await http.request('/locks')).body.locks;

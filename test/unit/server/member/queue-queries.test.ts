@@ -20,12 +20,13 @@ import { AppliedEntry } from '../../../../src/server/member/indexes/service-inde
 import { executeQuery } from '../../../../src/server/member/queries/queries.js';
 import type { QueryContext } from '../../../../src/server/member/queries/query-context.js';
 import { CONSUL_SEMAPHORE_FLAGS } from '../../../../src/server/state/queues/recipes.js';
-import { bytes, create, Driver, remove, setAcl, sid } from '../../../support/state/driver.js';
+import { bytes, create, Driver, remove, set, setAcl, sid } from '../../../support/state/driver.js';
 import { createAllowAllAuthorizer } from './allow-all-authorizer.js';
 
 const MINUTE = 60_000;
 const GROUP = '/groups/orders';
 const hash = (n: number) => String(n).padStart(32, 'a');
+const LIST = `${GROUP}/shares/${hash(1)}`;
 const number = (n: number) => String(n).padStart(10, '0');
 
 class Fixture {
@@ -86,13 +87,14 @@ class Fixture {
     return { session, id, offer: `${listPath}/${id}`, report };
   }
 
-  lockKey(path: string, uuid: string, flags = '0', lockDelayMs = 0) {
+  lockKey(path: string, uuid: string, flags = '0', lockDelayMs = 0, node = {}) {
     if (!this.driver.tree.stat(parentPath(path)!)) this.add(parentPath(path)!);
-    const spec = { uuid, host: `host-${uuid}`, endsWithAgent: false, checks: [], lockDelayMs };
+    const spec = { uuid, host: `host-${uuid}`, endsWithAgent: true, checks: [], lockDelayMs };
     const protocolData = '{"Name":"backup"}';
     this.apply({
       kind: 'openLockSession',
       ...spec,
+      ...node,
       behavior: 'delete',
       protocolData,
       timeoutMs: 0,
@@ -104,9 +106,10 @@ class Fixture {
 
   readPage(filter: QueueFilter, after?: QueueCursor, client: Partial<QueryContext> = {}) {
     const authorizer = createAllowAllAuthorizer();
-    const context = { identities: [], root: '/', authorizer, keyOutages: this.outages, ...client };
     const { time, tree } = this.driver;
-    const query = { type: 'queues', ...filter, path: filter.path ?? '/', after, time } as const;
+    const member = { authorizer, keyOutages: this.outages, clock: { wallMs: () => time } };
+    const context = { identities: [], root: '/', ...member, ...client };
+    const query = { type: 'queues', ...filter, path: filter.path ?? '/', after } as const;
     const result = executeQuery(tree, query, context as QueryContext);
     if (result.type !== 'queues') throw new Error(result.type);
     return result;
@@ -151,6 +154,14 @@ describe('who holds', () => {
     ["Curator's latch", ['_c_b-latch-', '_c_a-latch-'], [0]],
     ['both kazoo and Curator, which ignore each other', ['a__lock__', '_c_b-lock-', OWN], [0, 1]],
     ['the SDK ahead of kazoo and Curator', [OWN, 'a__lock__', '_c_b-lock-'], [0]],
+    ["the SDK, and Curator's reader, which ignores it", [OWN, '_c_a-__READ__'], [0, 1]],
+    ["the SDK, and Curator's latch, which ignores it", [`candidate-${OWN}`, '_c_a-latch-'], [0, 1]],
+    ["Curator's mutex, and its writer, which ignores it", ['_c_a-lock-', '_c_b-__WRIT__'], [0, 1]],
+    [
+      'a permit, and two locks that ignore it',
+      ['permit-of-1-seq-', 'a__lock__', 'b-lock-'],
+      [0, 1, 2],
+    ],
   ])('the query respects %s', (_, names, holders) => {
     const fixture = new Fixture();
     const paths = names.map((name, i) => `/locks/a/${name}${/[-_]$/.test(name) ? number(i) : ''}`);
@@ -199,6 +210,19 @@ describe('who holds', () => {
     ]);
     fixture.apply({ kind: 'closeLockSession', uuid: 'a' });
     expect(fixture.read()[0]).toMatchObject({ holderCount: 0, contenders: [{ state: 'delayed' }] });
+  });
+
+  test("the lock-delay of an ended contender of Consul's semaphore is no lock", () => {
+    const fixture = new Fixture();
+    fixture.lockKey('/kv/pool/a', 'a', CONSUL_SEMAPHORE_FLAGS, 15_000);
+    fixture.apply({ kind: 'closeLockSession', uuid: 'a' });
+    expect(fixture.read()).toEqual([]);
+  });
+
+  test('the member at which a Consul client has created its session is not its host', () => {
+    const fixture = new Fixture();
+    fixture.lockKey('/kv/leader', 'a', '0', 0, { host: 'r1', endsWithAgent: false });
+    expect(fixture.read()).toMatchObject([{ contenders: [{ state: 'holding', host: '' }] }]);
   });
 
   test('a rejected transaction and an ended session leave nothing in the index', () => {
@@ -316,6 +340,76 @@ describe('keys without a running owner', () => {
     expect([isRetained(MINUTE), isRetained(24 * 60 * MINUTE)]).toEqual([true, false]);
     fixture.apply({ kind: 'closeSession' }, fixture.join(1, ['a'], ['a']).session);
     expect(isRetained(MINUTE)).toBe(false);
+  });
+
+  test('the keys of a group that was shut down are not reported while its list remains', () => {
+    const fixture = new Fixture();
+    fixture.apply({ kind: 'closeSession' }, fixture.join(0, ['a'], ['a']).session);
+    expect(fixture.readKeys()).toEqual({});
+    fixture.outages.reset(fixture.driver.time);
+    fixture.driver.time += 2 * MINUTE;
+    expect(fixture.readKeys()).toEqual({});
+    fixture.apply(remove(`${GROUP}/keys`));
+    expect(fixture.outages.isAbandonedList(LIST, fixture.driver.time)).toBe(false);
+  });
+
+  test.each(['before', 'after'])(
+    'a member that restarts %s the leader has removed `keys` still reports a crashed group',
+    (order) => {
+      const fixture = new Fixture();
+      fixture.crash(fixture.join(0, ['a'], ['a']).session);
+      if (order === 'before') fixture.outages.reset(fixture.driver.time);
+      fixture.driver.time += MINUTE;
+      fixture.apply(remove(`${GROUP}/keys`));
+      if (order === 'after') fixture.outages.reset(fixture.driver.time);
+      fixture.driver.time += MINUTE;
+      expect(fixture.readKeys()).toEqual({ a: 'unowned unserved' });
+      const isRetained = (afterMs: number) =>
+        fixture.outages.isAbandonedList(LIST, fixture.driver.time + afterMs);
+      expect([isRetained(0), isRetained(24 * 60 * MINUTE)]).toEqual([true, false]);
+    },
+  );
+
+  test('a key whose owners keep crashing is failing, until one has lasted 30 s', () => {
+    const fixture = new Fixture();
+    const states: string[] = [];
+    for (let i = 0; i < 8; i++) {
+      const { session } = fixture.join(i, ['a'], ['a']);
+      states.push(fixture.readKeys().a!);
+      fixture.driver.time += MINUTE / 5;
+      fixture.crash(session);
+    }
+    expect([...new Set(states)]).toEqual(['owned', 'failing', 'failing unserved']);
+    fixture.join(8, ['a'], ['a']);
+    expect(fixture.read({ keyLimit: 1 })[0]!.keys[0]!.error).toBe('its last 8 owners have crashed');
+    fixture.driver.time += MINUTE / 2;
+    expect(fixture.readKeys()).toEqual({ a: 'owned' });
+  });
+
+  test('a failing key stays unserved through restarts of its worker, and a moving one does not', () => {
+    const fixture = new Fixture();
+    for (let i = 0; i < 4; i++) {
+      const { session, report } = fixture.join(i, ['fails', 'moves'], ['fails', 'moves']);
+      report({ failing: [{ key: 'fails', error: '' }] });
+      fixture.driver.time += MINUTE / 3;
+      fixture.apply({ kind: 'closeSession' }, session);
+    }
+    fixture.join(4, ['fails', 'moves'], []);
+    expect(fixture.readKeys()).toEqual({ fails: 'unowned unserved', moves: 'unowned' });
+  });
+
+  test('the times of keys that the group does not have are forgotten', () => {
+    const fixture = new Fixture();
+    const { session, id } = fixture.join(0, ['a'], ['a']);
+    const path = `${GROUP}/problems/${id}`;
+    for (let i = 0; i < 12; i++) {
+      const stuck = Array.from({ length: 100 }, (_, n) => `${i}-${n}`);
+      fixture.add(path, session, JSON.stringify({ stuck }));
+      fixture.apply(set(path));
+      fixture.apply(remove(path));
+    }
+    const key = { key: '0-0', state: 'stuck', source: { stat: { createTime: -1 } } } as const;
+    expect(fixture.outages.getSince(GROUP, key as never)).toBe(-1);
   });
 
   test('a group that is used again does not count the time in which it had no keys', () => {
