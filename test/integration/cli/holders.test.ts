@@ -206,9 +206,10 @@ test('when the last worker has crashed, `status`, `why` and the metric report it
   stream.cancel();
   await own.advanceUntil(async () => (await runOwn('why /groups/a')).includes('0 participants'));
   expect(await runOwn('status')).not.toContain('groups');
+  // The missing `keys` records the crash for members that restart.
+  await own.time.advance(5_000);
+  await expect.poll(() => runOwn('tree list /groups/a')).toBe('shares\n');
   await own.time.advance(65_000);
-  // The leader removes the group's other containers.
-  await own.advanceUntil(async () => !(await runOwn('tree list /groups/a')).includes('keys'));
   expect(await runOwn('status')).toContain(
     'groups      /groups/a: 2 of 2 keys have had no running owner for over a minute',
   );

@@ -134,8 +134,19 @@ export class KeyOutages implements ServiceIndex {
   }
 
   /**
-   * A member that has not seen how the last workers ended can tell it from the nodes: only a list
-   * that a leader has kept outlasts the empty container `keys`.
+   * Returns whether the node is the container `keys` of a group whose last workers have crashed. The
+   * leader removes it at once, which records the crash in the nodes.
+   */
+  isAbandonedKeys(path: string, time: number): boolean {
+    if (!path.endsWith(KEYS_PART)) return false;
+    const group = parentPath(path)!;
+    if (!this.#isAbandoned(group, time)) return false;
+    return listKeyLists(this.#openNodes(), group)[0]?.childCount === 0;
+  }
+
+  /**
+   * A member that has not seen how the last workers ended can tell it from the nodes: only after a
+   * crash does a list outlast the container `keys`.
    */
   #isAbandoned(group: string, time: number): boolean {
     const { crashedAt, keysRemovedAt } = this.#groups.get(group) ?? {};

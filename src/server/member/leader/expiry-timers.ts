@@ -354,6 +354,8 @@ export class SessionExpiryWheel {
 interface ReaperDeps {
   /** Returns true for an empty container that is to stay for now. */
   readonly isRetained?: (path: string) => boolean;
+  /** Returns true for an empty container that is to go before its idle time is over. */
+  readonly isDueEarly?: (path: string) => boolean;
   readonly state: {
     readonly tree: Pick<Tree, 'reapables' | 'expiringOverrides' | 'expiringHosts'>;
   };
@@ -465,7 +467,9 @@ export class Reaper {
     const containerMs = node.hasLostInstance ? DEPARTURE_WINDOW_MS : this.#options.containerIdleMs;
     const idleMs = node.kind === 'ttl' ? node.ttlMs : containerMs;
     const deadline = this.#clock.getDeadline(timer.idleSince, idleMs);
-    if (timer.isProposed || deadline > this.#clock.now) return true;
+    if (timer.isProposed) return true;
+    const isDueEarly = node.kind === 'container' && this.#deps.isDueEarly?.(node.path) === true;
+    if (deadline > this.#clock.now && !isDueEarly) return true;
     if (node.service !== undefined && this.#deps.hasFailedCalls?.(node.service)) return true;
     if (node.kind === 'container' && this.#deps.isRetained?.(node.path)) return true;
     timer.isProposed = true;

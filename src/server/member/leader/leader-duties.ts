@@ -68,7 +68,7 @@ interface LeaderDutiesDeps {
   readonly outgoing: Pick<PeerOutbox, 'send'>;
   /** Returns whether callers have recently failed to call a service, given its full name. */
   readonly hasFailedCalls: (service: string) => boolean;
-  readonly keyOutages?: Pick<KeyOutages, 'isAbandonedList'>;
+  readonly keyOutages?: Pick<KeyOutages, 'isAbandonedList' | 'isAbandonedKeys'>;
 }
 
 /** A session expiry that waits for its quorum round. */
@@ -355,7 +355,8 @@ export class LeaderDuties {
     };
     const stampMs = (): number => log.stampMs();
     const isRetained = (path: string) => keyOutages?.isAbandonedList(path, stampMs()) === true;
-    const reaperDeps = { state, stampMs, hasFailedCalls, isRetained, propose: reap };
+    const isDueEarly = (path: string) => keyOutages?.isAbandonedKeys(path, stampMs()) === true;
+    const reaperDeps = { state, stampMs, hasFailedCalls, isRetained, isDueEarly, propose: reap };
     this.#sessionTimers = new SessionExpiryWheel(this.#tuning.sessionTickMs);
     const checkDeps = {
       getChecks: (path: string) => state.tree.extensions.timedChecksAt(path),
