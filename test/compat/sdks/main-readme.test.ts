@@ -47,8 +47,8 @@ test.for([
     await server.until(/^registered$/, 0, COMPILE_TIMEOUT_MS);
     const { stdout, stderr } = await run(call);
     expect([stdout.trim(), stderr]).toEqual(['hi', '']);
-    server.child.kill('SIGTERM');
-    await server.ended;
+    server.child.kill('SIGINT');
+    expect(await server.ended).toBe(0);
     expect(server.stderr).not.toMatch(/error/i);
     expect((await cluster.connect().instances('hello')).instances).toEqual([]);
   },
