@@ -253,11 +253,6 @@ function computeFailureTolerance(member: Member): number {
 const isHealthyMember = ({ reachable, status }: MemberView): boolean =>
   reachable && status.role !== 'quarantined' && status.disk === 'ok';
 
-/**
- * Maximum number of services whose instances are counted for metrics; further services would get no
- * series anyway. Services with an expected instance count are always counted.
- */
-const SERVICES_MAX = 200;
 const PAGE_OPTIONS = {
   limit: INSTANCES_COUNTED_AT_ONCE_MAX,
   bytesMax: PAGE_BYTES_MAX,
@@ -297,19 +292,16 @@ export function* countInstances(
   const instances: InstanceCount[] = [];
   const checks: CheckCount[] = [];
   const expectations: ServiceExpectation[] = [];
-  let servicesSeen = 0;
   for (const { path, data } of listServices(tree)) {
     const service = lastPathSegment(path);
     const expectedCount = getExpectedCount(decodeServiceNode(data).fields);
-    if (servicesSeen++ < SERVICES_MAX || expectedCount > 0) {
-      yield* countInSteps(service, instanceCounts);
-      const counts = instanceCounts.getCounts(service);
-      for (const [state, counter] of Object.entries(COUNTER_BY_STATE))
-        if (counts[counter] > 0) instances.push({ service, state, count: counts[counter] });
-      for (const [status, count] of Object.entries(instanceCounts.getCheckCounts(service)))
-        if (count > 0) checks.push({ service, status, count });
-      if (expectedCount > 0) expectations.push({ service, expected: expectedCount, up: counts.up });
-    }
+    yield* countInSteps(service, instanceCounts);
+    const counts = instanceCounts.getCounts(service);
+    for (const [state, counter] of Object.entries(COUNTER_BY_STATE))
+      if (counts[counter] > 0) instances.push({ service, state, count: counts[counter] });
+    for (const [status, count] of Object.entries(instanceCounts.getCheckCounts(service)))
+      if (count > 0) checks.push({ service, status, count });
+    if (expectedCount > 0) expectations.push({ service, expected: expectedCount, up: counts.up });
     yield;
   }
   return { instances, checks, expectations };

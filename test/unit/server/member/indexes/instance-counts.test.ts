@@ -13,7 +13,7 @@ import { countInstances } from '../../../../../src/server/member/metrics/scrape-
 import { bytes, Driver, register } from '../../../../support/state/driver.js';
 import { runSteps } from '../../../../support/time/steps.js';
 
-const OTHER_SERVICE_COUNT = 150;
+const OTHER_SERVICE_COUNT = 250;
 const LARGE_INSTANCE_COUNT = 2 * INSTANCES_COUNTED_AT_ONCE_MAX + 7;
 
 test('instances are counted by service and state in chunks, with pauses in between', () => {
