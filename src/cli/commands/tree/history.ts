@@ -162,7 +162,11 @@ export function addDiff(group: Command): void {
   group
     .child('diff', 'show the changes since a previous value of a node')
     .argument('<path>', 'path of the node, which may have been deleted', parsePath)
-    .argument('[revision]', 'revision to compare with; default: the previous value', parseRevision)
+    .argument(
+      '[revision]',
+      'revision of a value in the history; default: the newest earlier one',
+      parseRevision,
+    )
     .output()
     .quickAction(async (client, path: string, revision: number | undefined, { output }: Flags) => {
       const values = await fetchHistory(client, path);

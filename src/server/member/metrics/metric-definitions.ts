@@ -317,7 +317,7 @@ const LABELLED: MetricTable = {
   },
   call_reports_total: {
     type: 'counter',
-    help: 'Call reports from callers, by result: taken (accepted) or refused (wholly or partly rejected).',
+    help: 'Call reports from callers, by result: accepted or refused (wholly or partly rejected).',
     values: ({ calls: { received, refused } }) => [
       { value: received - refused, labels: { result: 'accepted' } },
       { value: refused, labels: { result: 'refused' } },
