@@ -66,7 +66,7 @@ export interface Recovery {
 
 /**
  * Recovers a cluster from its surviving data directories. Rejects with EBUSY if a process is using
- * one of them, with QUORUM_AT_RISK if a majority of the voters is running, and with WRONG_CLUSTER
+ * one of them, with QUORUM_AT_RISK if one of the voters is running, and with WRONG_CLUSTER
  * if they belong to different clusters or epochs, or the cluster was already recovered.
  */
 export function recoverCluster(options: RecoverOptions): Promise<Recovery> {
