@@ -5,12 +5,14 @@
  */
 
 import type { ServiceState } from '../../common/catalog/catalog-reader.js';
+import { withoutFailover } from '../../common/catalog/region-view.js';
 import { receivesTraffic } from '../../common/catalog/routing.js';
 import { getVersionPolicy } from '../../common/catalog/version-policy.js';
 import { memoizeWeak } from '../../common/lib/collections/memoize.js';
 import type { SliceTime } from '../../common/lib/time/time-slicing.js';
 import { HOSTS_SERVICE, isHostEntry } from '../../common/model/host-checks.js';
 import type { Instance } from '../../common/model/instance.js';
+import { PRIMARY_ROLE } from '../../common/model/primary.js';
 import type { Catalog } from '../api/cache/catalog-index.js';
 import {
   cacheTextOnReuse,
@@ -166,12 +168,17 @@ export function serviceBody(
   );
 }
 
+/** A lookup with one of these tags stays in its region, or the service would have two writers. */
+const PRIMARY_TAGS = [PRIMARY_ROLE, `role=${PRIMARY_ROLE}`];
+
 /**
  * The client's selection comes before routing, so that a client that selects one version gets it
  * regardless of a traffic split. Only conditions on the result of routing come after it.
  */
-function* serializeService({ instances, settings }: Service, query: ServiceQuery) {
+function* serializeService({ instances: listed, settings }: Service, query: ServiceQuery) {
   const { endpoint, tags, passingOnly, isMonitor, filter, nodeMeta } = query;
+  const selectsPrimary = tags.some((tag) => PRIMARY_TAGS.includes(tag));
+  const instances = selectsPrimary ? withoutFailover(listed) : listed;
   const { getEntry, getText } = getEntries(query)[endpoint];
   const hasFilter = filter.key !== '';
   const isSelected = (instance: Instance) =>

@@ -137,6 +137,16 @@ describe.each(SERVERS)('Consul on %s', (server) => {
     expect(await dns('web.service.west.consul')).toBe('NXDOMAIN');
   });
 
+  test('a lookup of the primary does not follow a failover, unless it names the region', async () => {
+    const { east } = await startTwins();
+    const { consul } = await openLookups(east, server);
+    await east.set('web', { regions: 'west,east' });
+    await poll(() => consul('health/service/web')).toMatchObject(listing('n1.west', 'west', WEST));
+    const path = 'health/service/web?tag=role=primary';
+    expect(await consul(path)).toMatchObject(listing('n1', 'east', EAST));
+    expect(await consul(`${path}&dc=west`)).toMatchObject(listing('n1', 'west', WEST));
+  });
+
   test('blocking queries fail, and do not return empty lists, when their link is removed', async () => {
     const { east } = await startTwins();
     await east.set('web', { regions: 'east' });
