@@ -69,7 +69,7 @@ const OTHER_INSTANCES_ID = '';
  * Measured memory overhead of the statistics entry for one instance, excluding its name
  * and histogram buckets.
  */
-const CELL_BYTES = 250;
+const CELL_BYTES = 320;
 /** The entry of a service also has a map of instances, which takes memory even when it is empty. */
 const SERVICE_BYTES = CELL_BYTES + 320;
 /** Measured memory overhead of each latency histogram bucket. */
