@@ -17,11 +17,11 @@ const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 const MODULES = join(ROOT, 'node_modules');
 const TIMEOUT_MS = 30_000;
 /**
- * Size limit that catches files packed by mistake, such as source maps. The package is about 2.28
+ * Size limit that catches files packed by mistake, such as source maps. The package is about 2.45
  * MB: mostly the CLI, then the library, half of which is the server in `rollcall/testing`,
- * and then the documentation (0.25 MB), declarations, the web UI and the .proto files.
+ * and then the documentation (0.33 MB), declarations, the web UI and the .proto files.
  */
-const PACKED_BYTES_MAX = 2_380_000;
+const PACKED_BYTES_MAX = 2_550_000;
 
 interface PackageJson {
   readonly version: string;
