@@ -21,7 +21,7 @@ interface InitialAccessOptions {
   readonly hash: string | undefined;
   /** True if the member is about to serve a network, which the cluster is not known to have done. */
   readonly isLeavingLoopback: boolean;
-  /** True if it may have, so that enforcing could cut off the clients of an upgraded cluster. */
+  /** True if the cluster may have served a network, so enforcing could cut off its clients. */
   readonly mayHaveServedNetwork: boolean;
   /** Returns whether this member has applied any access mode, including an explicit `open`. */
   readonly hasMode: () => boolean;

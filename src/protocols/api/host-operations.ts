@@ -59,7 +59,7 @@ export const HOST_OPERATIONS: OperationsOf<Pick<wire.Services['Catalog'], HostMe
 
 /**
  * Returns the operation that lists a page of hosts. `convert` returns the message of a host, or its
- * JSON for a response that will be JSON.
+ * serialized JSON if the response is for REST.
  */
 export function createHostsOperation(
   convert: (host: Host) => Outgoing<wire.Host> | string,

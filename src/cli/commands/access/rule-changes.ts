@@ -39,7 +39,7 @@ export async function previewChange(client: Client, change: RuleChange): Promise
   return staticInstances;
 }
 
-/** Lists what a token may have left behind with the roles that it has just lost. */
+/** Prints the static instances that a token may have registered with its former roles. */
 export function noteStaticInstances(instances: NameSample): void {
   noteNames(
     "these static instances stay registered, and the token's roles let it create or change them until now; after a leak, check them with `rollcall instances`:",

@@ -51,7 +51,7 @@ interface GroupOutages {
    * undefined if that happened before the checkpoint.
    */
   crashedAt: number | undefined;
-  /** When the empty container `keys` was removed, if that was after the checkpoint. */
+  /** When the group's empty `keys` node was removed. Undefined if not since the checkpoint. */
   keysRemovedAt?: number;
 }
 
